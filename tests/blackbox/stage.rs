@@ -179,16 +179,24 @@ impl<N, W> Stage<N, W> {
         job.ok_or_else(|| format!("{jobs:?}"))
     }
 
-    /// Waits until a migration is in this state.
+    /// Waits until a migration is in this state, for as long as its slots go on to move.
     pub(crate) async fn job_is(&self, id: u64, state: &str) -> Value {
-        eventually(&format!("migration {id} is {state}"), async || {
-            let job = self.job(id).await?;
+        let mut moved = None;
+        loop {
+            let what = format!("migration {id} is {state} or gets on");
+            let job = eventually(&what, async || {
+                let job = self.job(id).await?;
+                if job["state"] == state || job["slots_done"].as_u64() != moved {
+                    Ok(job)
+                } else {
+                    Err(job.to_string())
+                }
+            })
+            .await;
             if job["state"] == state {
-                Ok(job)
-            } else {
-                Err(job.to_string())
+                return job;
             }
-        })
-        .await
+            moved = job["slots_done"].as_u64();
+        }
     }
 }
