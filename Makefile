@@ -10,10 +10,10 @@ RUNNER    := $(shell cargo nextest --version >/dev/null 2>&1 && echo nextest run
 .PHONY: run test conformance fixtures simulate faults bench gate lint format licences plugins targets packages powerdns valkey fmt clean
 
 ## Build everything and start a group of one on 127.0.0.1:8420, its data in ./portolan-data, that also
-## answers DNS queries on 127.0.0.1:8453, with the lines of examples/lines.txt.
+## answers DNS queries on 127.0.0.1:8453, with the lines of examples/lines.txt. Plugins that are built anew run at once.
 run: plugins
 	cargo build --workspace --bin portolan
-	PORTOLAN_DNS_LINES=examples/lines.txt \
+	PORTOLAN_DNS_LINES=examples/lines.txt PORTOLAN_PLUGINS_TRUST=directory \
 	  target/debug/portolan serve --plugins $(DIST) --dns-listen 127.0.0.1:8453
 
 ## All tests: units, then the real daemon against real servers.

@@ -7,9 +7,7 @@ use std::sync::Arc;
 use std::thread;
 
 use portolan_consensus::documents::decode;
-use portolan_consensus::{
-    Consistency, Limits, Member, Options, RaftOptions, Space, StartMode, Tls,
-};
+use portolan_consensus::{Consistency, Member, Space, testing};
 use portolan_engine::Engines;
 use portolan_engine::twin::Twin;
 use portolan_shards::{Cluster, NewCluster, NewNodes, NoPolicies, Shards, ShardsOptions};
@@ -36,17 +34,7 @@ pub(crate) struct Probe {
 pub(crate) async fn measure(directory: &Path) -> Probe {
     let data = directory.join("probe");
     let _ = fs::remove_dir_all(&data);
-    let options = Options {
-        id: None,
-        advertise: "127.0.0.1:8420".to_owned(),
-        data: data.clone(),
-        start: StartMode::Bootstrap,
-        raft: RaftOptions::default(),
-        limits: Limits::default(),
-        tls: Tls::default(),
-        registry: prometheus::Registry::new(),
-    };
-    let member = Member::start(options).await.expect("start a member");
+    let member = testing::start(&data).await;
     let twin = Twin::network();
     let engines = Engines::only(twin.clone());
     let options = ShardsOptions::default();

@@ -14,7 +14,7 @@ const REQUIRED: &str = "[access]\nrequired = true\n";
 
 /// How a command ended.
 pub(crate) struct Ran {
-    code: Option<i32>,
+    pub(crate) code: Option<i32>,
     stdout: String,
     pub(crate) stderr: String,
 }
@@ -27,7 +27,7 @@ impl Ran {
     }
 
     /// Its error; it must have been refused.
-    fn refused(self) -> String {
+    pub(crate) fn refused(self) -> String {
         assert_eq!(self.code, Some(1), "{}{}", self.stdout, self.stderr);
         self.stderr
     }

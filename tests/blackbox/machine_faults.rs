@@ -164,6 +164,20 @@ async fn too_few_open_files_never_look_like_damage() {
 }
 
 #[tokio::test]
+async fn a_member_takes_as_many_open_files_as_it_may() {
+    let home = TempDir::new().unwrap();
+    let mut member = Daemon::new(home.path(), 1).open_files_at_first(256);
+    member.start_ready().await;
+    let limits = fs::read_to_string(format!("/proc/{}/limits", member.running().id())).unwrap();
+    let limits = limits
+        .lines()
+        .find(|line| line.starts_with("Max open files"));
+    let words: Vec<&str> = limits.unwrap().split_whitespace().collect();
+    let (soft, hard) = (words[3], words[4]);
+    assert!(soft == hard && soft != "256", "{words:?}");
+}
+
+#[tokio::test]
 async fn a_member_whose_directory_is_gone_is_not_ready() {
     let home = TempDir::new().unwrap();
     let mut member = Daemon::new(home.path(), 1);

@@ -40,6 +40,8 @@ mod member_identity;
 mod members_operated;
 mod membership;
 mod operator;
+mod plugin_compiler;
+mod plugin_trust;
 mod plugins;
 mod redis_by_hand;
 mod redis_clusters;

@@ -6,14 +6,14 @@ use portolan_tests::{Client, Daemon, built_plugins, eventually};
 use serde_json::Value;
 use tempfile::TempDir;
 
-async fn plugins(client: &Client) -> Result<Vec<Value>, String> {
+pub(crate) async fn plugins(client: &Client) -> Result<Vec<Value>, String> {
     let reply = client.send("GET", "/api/v1/plugins", &[], "").await?;
     let list = reply.json()["plugins"].as_array().cloned();
     list.ok_or_else(|| format!("no list: {} {}", reply.status, reply.body))
 }
 
 /// Waits until the plugin of this file is in this state; returns it.
-async fn in_state(client: &Client, file: &str, state: &str) -> Value {
+pub(crate) async fn in_state(client: &Client, file: &str, state: &str) -> Value {
     eventually(&format!("{file} is {state}"), async || {
         let all = plugins(client).await?;
         let found = all

@@ -1,14 +1,14 @@
 //! A group on a network with a stranger: members speak TLS, and everybody else gets nothing.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use portolan_consensus::documents::decode;
-use portolan_consensus::{Authorities, ClusterKey};
+use portolan_consensus::{Authorities, ClusterKey, StandbyCode, WELCOME_PATH};
 use portolan_tests::{Client, Daemon, Network, PATIENCE, eventually};
 use portolan_tls::{
     ANY_MEMBER, Authority, Fingerprint, Identity, MEMBER_ALPN, MemberName, pinned,
@@ -52,7 +52,7 @@ impl Group {
             home,
         };
         for host in 1..size {
-            let invitation = group.invite().await;
+            let invitation = group.invite("").await;
             let mut member = group.daemon(u64::from(host) + 1, host).join(&invitation);
             member.start_ready().await;
             group.members.push(member);
@@ -81,10 +81,10 @@ impl Group {
         portolan(&self.shell, line).await
     }
 
-    async fn invite(&self) -> String {
+    async fn invite(&self, options: &str) -> String {
         // A new group stores its authority a moment after it is ready.
         let invited = eventually("the group invites", async || {
-            let invited = self.portolan("member invite").await;
+            let invited = self.portolan(&format!("member invite {options}")).await;
             match invited.stderr.contains("try again in a moment") {
                 true => Err(invited.stderr),
                 false => Ok(invited),
@@ -207,7 +207,7 @@ async fn strangers_gain_nothing_and_are_logged() {
 #[tokio::test]
 async fn an_invitation_that_was_overheard_is_worth_nothing_after_its_use() {
     let group = Group::of(1).await;
-    let invitation = group.invite().await;
+    let invitation = group.invite("").await;
     let mut second = group.daemon(2, 1).join(&invitation);
     second.start_ready().await;
 
@@ -222,6 +222,38 @@ async fn an_invitation_that_was_overheard_is_worth_nothing_after_its_use() {
     let (status, said) = stranger.start_and_fail().await;
     assert_eq!(status.code(), Some(1), "{said}");
     assert!(said.contains("portolan member invite"), "{said}");
+}
+
+#[tokio::test]
+async fn an_invitation_admits_one_data_directory_and_the_audit_has_it() {
+    let group = Group::of(1).await;
+    // The group goes on without a learner.
+    let invitation = group.invite("--learner").await;
+    let mut member = group.daemon(2, 1).join(&invitation);
+    let data = member.data().to_owned();
+    // What a daemon remembers of an attempt, so that it may repeat it.
+    let begin = |incarnation: &str| {
+        let attempt = json!({"incarnation": incarnation.repeat(32), "joiner": "5".repeat(64)});
+        fs::create_dir(&data).unwrap();
+        fs::write(data.join("joining.json"), attempt.to_string()).unwrap();
+    };
+    begin("a");
+    member.start_ready().await;
+    eventually("the join is in the audit", async || {
+        let audit = group.portolan("audit").await.done();
+        match audit.contains("/api/v1/members/join 200 (member 2) from ") {
+            true => Ok(()),
+            false => Err(audit),
+        }
+    })
+    .await;
+
+    member.kill9();
+    fs::remove_dir_all(&data).unwrap();
+    begin("b");
+    let (status, said) = member.start_and_fail().await;
+    assert_eq!(status.code(), Some(1), "{said}");
+    assert!(said.contains("another data directory"), "{said}");
 }
 
 #[tokio::test]
@@ -289,6 +321,28 @@ async fn a_standby_is_added_with_its_code_alone() {
     standby.ready().await;
     client.write("k", "v").await.unwrap();
     assert_eq!(standby.client().read("k").await.unwrap(), "v");
+
+    // After its use, nobody can have the member trust another authority with it, in whichever group's name.
+    let trusted = standby.certificates().join("ca.pem");
+    let before = fs::read(&trusted).unwrap();
+    let mut foreign = group.daemon(9, STRANGER);
+    foreign.found();
+    let read = |file: PathBuf| serde_json::from_slice::<Value>(&fs::read(file).unwrap()).unwrap();
+    let mut authorities = read(foreign.certificates().join("founded.json"))["document"].take();
+    let ours = read(standby.data().join("member.json"))["cluster"].take();
+    let theirs = authorities["cluster"].clone();
+    let content = code.strip_prefix(StandbyCode::PREFIX).unwrap();
+    // Behind the fingerprint of its certificate.
+    let secret = hex::encode(&URL_SAFE_NO_PAD.decode(content).unwrap()[32..64]);
+    for (cluster, status) in [(ours, 200), (theirs, 403)] {
+        authorities["cluster"] = cluster.clone();
+        let admission = json!({"id": 2, "cluster": cluster, "key": "7".repeat(64), "learner": false,
+                               "authorities": authorities});
+        let call = json!({"secret": secret, "admission": admission});
+        let reply = standby.client().post(WELCOME_PATH, &call).await;
+        assert_eq!(reply.status, status, "{}", reply.complaint());
+        assert_eq!(fs::read(&trusted).unwrap(), before);
+    }
 }
 
 #[tokio::test]

@@ -1,11 +1,11 @@
 //! One member: the real binary, its data directory, its configuration, its port.
 
 use std::env;
-use std::fs;
+use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -22,6 +22,9 @@ const STOPS_WITHIN: Duration = Duration::from_secs(30);
 
 /// A loopback address for DNS alone: the API uses the port's TCP on 127.0.0.1, and DNS needs TCP too.
 const DNS_HOST: Ipv4Addr = Ipv4Addr::new(127, 53, 0, 1);
+
+/// Sets the directory of compiled plugins.
+const CACHE_VARIABLE: &str = "PORTOLAN_SANDBOX_CACHE_DIR";
 
 /// A member with a home of its own. It keeps port, data and configuration over restarts.
 #[derive(Debug)]
@@ -43,8 +46,8 @@ pub struct Daemon {
     is_secure: bool,
     /// The token that its clients show.
     token: Option<String>,
-    /// The limit of open files; `None` for that of this process.
-    open_files: Option<u64>,
+    /// The limit of open files, as `prlimit` takes it; `None` for that of this process.
+    open_files: Option<String>,
     process: Option<Process>,
 }
 
@@ -248,7 +251,14 @@ impl Daemon {
 
     /// Limits the files that it may have open from its next start on.
     pub fn limit_open_files(&mut self, limit: Option<u64>) {
-        self.open_files = limit;
+        self.open_files = limit.map(|limit| limit.to_string());
+    }
+
+    /// Starts with so few open files, and may raise that limit itself.
+    #[must_use]
+    pub fn open_files_at_first(mut self, limit: u64) -> Self {
+        self.open_files = Some(format!("{limit}:"));
+        self
     }
 
     /// Starts the process.
@@ -258,12 +268,12 @@ impl Daemon {
             Some(program) => clean(Command::new(program)),
             None => command(),
         };
+        let cache = match self.arguments.iter().any(|it| it == "--plugins") {
+            true => compiled_plugins(),
+            false => plugin_cache(),
+        };
+        command.env(CACHE_VARIABLE, cache);
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
-        // Plugins are compiled once for all daemons of all tests.
-        command.env(
-            "PORTOLAN_SANDBOX_CACHE_DIR",
-            binary().with_file_name("compiled-plugins"),
-        );
         command.arg("serve");
         command.args(["--listen", &self.address()]);
         if self.tells_id {
@@ -277,7 +287,7 @@ impl Daemon {
         if let Some((network, host)) = &self.at {
             command = network.on(*host, &command);
         }
-        if let Some(limit) = self.open_files {
+        if let Some(limit) = &self.open_files {
             command = limited(&command, limit);
         }
         let name = format!("member {} at {}", self.id, self.address());
@@ -451,7 +461,7 @@ fn clean(mut command: Command) -> Command {
 }
 
 /// The same command with a limit of open files.
-fn limited(command: &Command, open_files: u64) -> Command {
+fn limited(command: &Command, open_files: &str) -> Command {
     let mut run = Command::new("prlimit");
     run.arg(format!("--nofile={open_files}"));
     runs(run, command)
@@ -479,6 +489,34 @@ pub fn binary() -> PathBuf {
                 this.display()
             )
         })
+}
+
+/// The directory of compiled plugins that all daemons of all tests share.
+fn plugin_cache() -> PathBuf {
+    binary().with_file_name("compiled-plugins")
+}
+
+/// The same, with the code of all [`built_plugins`]. So each daemon has its plugins when it is ready.
+pub fn compiled_plugins() -> PathBuf {
+    static COMPILED: Once = Once::new();
+    let cache = plugin_cache();
+    COMPILED.call_once(|| {
+        // One test compiles them, and the others wait.
+        let lock = File::create(cache.with_extension("lock")).expect("create a lock");
+        lock.lock().expect("lock the cache");
+        let compiled = compile_plugins(&built_plugins(), &cache);
+        let said = String::from_utf8_lossy(&compiled.stderr);
+        assert!(compiled.status.success(), "cannot compile plugins: {said}");
+    });
+    cache
+}
+
+/// Runs `portolan plugin compile` on plugins, or a directory of them, with this cache.
+pub fn compile_plugins(plugins: &Path, cache: &Path) -> Output {
+    let mut command = command();
+    command.env(CACHE_VARIABLE, cache);
+    command.args(["plugin", "compile"]).arg(plugins);
+    command.output().expect("run the daemon's binary")
 }
 
 /// The directory that `make plugins` fills.

@@ -46,7 +46,7 @@ mod workload;
 pub use client::{Client, Reply};
 pub use cluster::{Cluster, Setup};
 pub use cocoa::CocoaStub;
-pub use daemon::{Daemon, binary, built_plugins};
+pub use daemon::{Daemon, binary, built_plugins, compile_plugins, compiled_plugins};
 pub use directory::{
     bytes_on_disk, checkpoint_file, files, files_containing, flip_bit, log_files, truncate,
 };

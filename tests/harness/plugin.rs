@@ -31,6 +31,10 @@ impl Plugin {
         let sandbox = Sandbox::new(options, &metrics).unwrap();
         let path = directory.path().to_owned();
         let plugins = Plugins::open(sandbox, Some(path)).await.unwrap();
+        let mut changes = plugins.changes();
+        while plugins.list().iter().any(|it| it.compiling_ms.is_some()) {
+            changes.changed().await.unwrap();
+        }
         Self {
             plugins,
             metrics,

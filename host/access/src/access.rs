@@ -137,6 +137,19 @@ impl Access {
         Ok(identity)
     }
 
+    /// Whether a client that was let in some time ago still would be, with the same role. Whoever serves it for long
+    /// asks now and then.
+    pub fn still_admits(&self, who: &Identity) -> bool {
+        if !matches!(who.kind(), Kind::Token | Kind::Certificate) {
+            return true;
+        }
+        let book = Arc::clone(&self.book.borrow());
+        let known = book.by_name(who.name());
+        let known = known.filter(|known| known.modified == who.since);
+        let now = known.and_then(|known| book.admit(known, now_ms()).ok());
+        now.is_some_and(|now| now.role() == who.role())
+    }
+
     /// Counts a request of a client that was let in, by its name and its address.
     ///
     /// # Errors

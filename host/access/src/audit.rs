@@ -15,6 +15,8 @@ use crate::error::AccessError;
 
 /// Each entry is a key of its own below this one.
 pub(crate) const PREFIX: &str = "audit/";
+/// How the ids of refused requests end. They have a share of their own in the audit.
+pub(crate) const REFUSED: &str = "-refused";
 
 /// One request that changed something, or was refused. It never has a body, a query or a credential.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +50,14 @@ pub struct AuditEntry {
 }
 
 impl Document for AuditEntry {}
+
+impl AuditEntry {
+    /// Whether the request was refused, and so has changed nothing. The contract `/v1` refuses with status 200.
+    pub(crate) fn is_refusal(&self) -> bool {
+        let has_failed = self.status >= 400 || self.code.is_some();
+        has_failed && self.status < 500
+    }
+}
 
 /// Entries of the audit, oldest first.
 #[derive(Debug, Clone, Serialize)]

@@ -9,7 +9,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{sleep, timeout};
 
 use crate::access::Access;
-use crate::audit::{AuditEntry, PREFIX};
+use crate::audit::{AuditEntry, PREFIX, REFUSED};
 use crate::token;
 
 /// Entries that wait to be written. Further ones are only in the log, and counted.
@@ -87,7 +87,9 @@ impl Access {
             code = entry.code,
             "request"
         );
-        if self.audit.sender.try_send(entry).is_err() {
+        // Refusals leave room for changes.
+        let has_room = !entry.is_refusal() || self.audit.sender.capacity() > WAITING / 2;
+        if !has_room || self.audit.sender.try_send(entry).is_err() {
             self.audit.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -95,8 +97,9 @@ impl Access {
     fn stamped(&self, entry: AuditEntry) -> AuditEntry {
         let at_ms = now_ms();
         let number = self.audit.number.fetch_add(1, Ordering::Relaxed) % 1_000_000;
+        let end = if entry.is_refusal() { REFUSED } else { "" };
         AuditEntry {
-            id: format!("{at_ms:013}-{}-{number:06}", self.member.id()),
+            id: format!("{at_ms:013}-{}-{number:06}{end}", self.member.id()),
             at_ms,
             ..entry
         }

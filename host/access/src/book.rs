@@ -117,6 +117,10 @@ impl Book {
         self.certificates.get(subject)
     }
 
+    pub(crate) fn by_name(&self, name: &str) -> Option<&Arc<Known>> {
+        self.holders.get(name)
+    }
+
     /// All holders, by name.
     pub(crate) fn holders(&self) -> impl Iterator<Item = &Arc<Known>> {
         self.holders.values()
@@ -137,7 +141,11 @@ impl Book {
         };
         let role = built_in_with_name(&holder.role);
         match role.or_else(|| self.roles.get(&holder.role).cloned()) {
-            Some((role_name, role)) => Ok(Identity::new(kind, Arc::clone(name), role_name, role)),
+            Some((role_name, role)) => {
+                let mut identity = Identity::new(kind, Arc::clone(name), role_name, role);
+                identity.since = known.modified;
+                Ok(identity)
+            }
             None => Err(LoginError::NoRole {
                 name: name.to_string(),
                 role: holder.role.clone(),

@@ -10,7 +10,7 @@ use crate::token::{PREFIX, TokenHash};
 const MAX_NAME: usize = 63;
 
 /// Names that the audit uses for clients without a document.
-pub(crate) const RESERVED: [&str; 4] = ["anonymous", "contract", "file", "nobody"];
+pub(crate) const RESERVED: [&str; 5] = ["anonymous", "contract", "file", "invitation", "nobody"];
 
 /// Who holds a credential, and what its role is. The key in the store has the name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
+use portolan_consensus::Revision;
 use serde::Serialize;
 
 use crate::decide::{Missing, Target, decide};
@@ -32,6 +33,8 @@ pub struct Identity {
     name: Arc<str>,
     role_name: Arc<str>,
     role: Arc<Role>,
+    /// The revision of its document, which tells it from a later client of the same name; zero without a document.
+    pub(crate) since: Revision,
 }
 
 impl Identity {
@@ -41,6 +44,7 @@ impl Identity {
             name,
             role_name,
             role,
+            since: Revision::ZERO,
         }
     }
 

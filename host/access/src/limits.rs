@@ -8,13 +8,19 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::logins::network;
 use crate::options::LimitOptions;
+
+/// The memory for the bodies of strangers behind one address: the largest that a public route accepts.
+const STRANGERS_BYTES: usize = 4 << 20;
 
 /// A client, as far as limits are concerned. A request counts for its token and for its address.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Client {
     Name(Arc<str>),
     Address(IpAddr),
+    /// Whoever sends public requests from a network. They take nothing from clients that were let in.
+    Strangers(IpAddr),
 }
 
 impl fmt::Display for Client {
@@ -22,6 +28,7 @@ impl fmt::Display for Client {
         match self {
             Self::Name(name) => f.write_str(name),
             Self::Address(address) => write!(f, "the address {address}"),
+            Self::Strangers(network) => write!(f, "strangers at {network}"),
         }
     }
 }
@@ -88,23 +95,24 @@ impl Limits {
         })
     }
 
-    /// Counts a request for as long as the permit lives. Without `is_limited` it is only counted: a health
-    /// check must not fail because its host is busy.
+    /// Counts a request for as long as the permit lives. One of a stranger, without `is_known`, is never refused: a
+    /// health check must not fail because its host is busy.
     pub(crate) fn enter(
         self: &Arc<Self>,
         name: Option<&Arc<str>>,
         address: Option<IpAddr>,
-        is_limited: bool,
+        is_known: bool,
     ) -> Result<Permit, TooMany> {
-        let names = [
-            name.cloned().map(Client::Name),
-            address.map(|address| Client::Address(address.to_canonical())),
-        ];
+        let address = address.map(|address| match is_known {
+            true => Client::Address(address.to_canonical()),
+            false => Client::Strangers(network(address)),
+        });
+        let names = [name.cloned().map(Client::Name), address];
         let limit = self.options.requests;
         let mut clients = self.clients.lock();
         for client in names.iter().flatten() {
             let requests = clients.get(client).map_or(0, |running| running.requests);
-            if is_limited && requests >= limit {
+            if is_known && requests >= limit {
                 return Err(TooMany {
                     client: client.to_string(),
                     limit,
@@ -113,12 +121,16 @@ impl Limits {
                 });
             }
         }
+        let body_bytes = match is_known {
+            true => self.options.body_bytes,
+            false => STRANGERS_BYTES.min(self.options.body_bytes),
+        };
         let mut room = None;
         for client in names.iter().flatten() {
             let running = clients.entry(client.clone()).or_insert_with(|| Running {
                 requests: 0,
                 streams: 0,
-                room: Room::new(self.options.body_bytes),
+                room: Room::new(body_bytes),
             });
             running.requests += 1;
             if room.is_none() {
@@ -247,6 +259,18 @@ mod tests {
             "{error}"
         );
         limits.enter(None, Some(HERE), false).unwrap();
+    }
+
+    #[tokio::test]
+    async fn strangers_take_nothing_from_the_clients_behind_their_address() {
+        let limits = limits(1, 1);
+        let stranger = || limits.enter(None, Some(HERE), false).unwrap();
+        let strangers = [stranger(), stranger()];
+        let client = limits.enter(None, Some(HERE), true).unwrap();
+        let (theirs, ours) = (strangers[0].room().unwrap(), client.room().unwrap());
+        let _filled = theirs.take(1 << 30).await;
+        assert!(theirs.take(1 << 10).now_or_never().is_none());
+        assert!(ours.take(1 << 10).now_or_never().is_some());
     }
 
     #[tokio::test]

@@ -107,7 +107,7 @@ fn make_room(all: &mut HashMap<IpAddr, Failures>, now: Instant) {
 }
 
 /// One customer usually has a whole /64 of IPv6.
-fn network(address: IpAddr) -> IpAddr {
+pub(crate) fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
         v4 => v4,

@@ -17,7 +17,7 @@ pub struct AccessOptions {
     pub required: bool,
     /// A file with a token of an administrator, for this member alone.
     pub admin_token_file: Option<PathBuf>,
-    /// How many entries the audit keeps.
+    /// How many changes the audit keeps, and as many refused requests.
     pub audit_keep: usize,
     /// What one client may have running.
     pub limits: LimitOptions,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use portolan_consensus::{Limits, Member, Options, RaftOptions, StartMode, Tls};
+use portolan_consensus::{Member, testing};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -29,18 +29,7 @@ impl Rig {
     /// A member that requires credentials.
     async fn start(home: &Path, options: AccessOptions) -> Self {
         let data = home.join("data");
-        let member = Member::start(Options {
-            id: Some(1),
-            advertise: "127.0.0.1:21001".to_owned(),
-            data: data.clone(),
-            start: StartMode::Bootstrap,
-            raft: RaftOptions::default(),
-            limits: Limits::default(),
-            tls: Tls::default(),
-            registry: prometheus::Registry::new(),
-        })
-        .await
-        .unwrap();
+        let member = testing::start(&data).await;
         let access = Access::new(member.clone(), options, false, data).unwrap();
         let stop = CancellationToken::new();
         let work = tokio::spawn(Arc::clone(&access).run(stop.clone()));
@@ -114,12 +103,18 @@ async fn a_token_holds_at_once_and_until_it_is_revoked() {
 
     let listed = rig.access.tokens().await.unwrap();
     assert_eq!((listed.len(), listed[0].created_by.as_str()), (1, "admin"));
+    assert!(rig.access.still_admits(&identity));
     rig.access.revoke_token("ops").await.unwrap();
     assert_eq!(rig.identify(&token).unwrap_err(), LoginError::Unknown);
+    assert!(!rig.access.still_admits(&identity));
     let gone = rig.access.revoke_token("ops").await;
     assert!(matches!(gone, Err(AccessError::NotFound(_))), "{gone:?}");
     let pasted = rig.access.revoke_token(token.expose()).await.unwrap_err();
     assert!(!pasted.to_string().contains(token.expose()), "{pasted}");
+
+    // A new token of the same name does not bring the old one back.
+    rig.token("ops", "reader").await;
+    assert!(!rig.access.still_admits(&identity));
     rig.stop().await;
 }
 
@@ -138,11 +133,13 @@ async fn a_role_of_ones_own_changes_for_its_tokens() {
         identity.may(Scope::Dns, verb, Target::All).is_ok()
     };
     assert!(may(Verb::Read) && !may(Verb::Write));
+    let before = rig.identify(&token).unwrap();
     rig.access
         .set_role("shop", role("dns:write"))
         .await
         .unwrap();
     assert!(!may(Verb::Read) && may(Verb::Write));
+    assert!(!rig.access.still_admits(&before));
 
     let used = rig.access.delete_role("shop").await.unwrap_err();
     assert!(
@@ -257,5 +254,43 @@ async fn the_audit_is_stored_followed_and_trimmed() {
     rig.access.trim_audit().await.unwrap();
     assert_eq!(paths(None, 100).await, ("/3 /4 /5".into(), false));
     drop((followed, late));
+    rig.stop().await;
+}
+
+#[tokio::test]
+async fn refused_requests_push_no_change_out_of_the_audit() {
+    let home = TempDir::new().unwrap();
+    let options = AccessOptions {
+        audit_keep: 2,
+        ..AccessOptions::default()
+    };
+    let rig = Rig::start(home.path(), options).await;
+    let record = |path: &str, status| {
+        rig.access.record(AuditEntry {
+            who: "eve".into(),
+            method: "PUT".into(),
+            path: path.into(),
+            status,
+            ..AuditEntry::default()
+        });
+    };
+    record("/changed", 200);
+    for path in ["/1", "/2", "/3", "/4"] {
+        record(path, 403);
+    }
+    let paths = async || {
+        let page = rig.access.audit(None, 100).await.unwrap();
+        let paths = page.entries.into_iter().map(|entry| entry.path);
+        paths.collect::<Vec<_>>()
+    };
+    let stored = async {
+        while paths().await.len() < 5 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    let stored = tokio::time::timeout(PATIENCE, stored);
+    stored.await.expect("the audit is stored");
+    rig.access.trim_audit().await.unwrap();
+    assert_eq!(paths().await, ["/changed", "/3", "/4"]);
     rig.stop().await;
 }

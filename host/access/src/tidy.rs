@@ -55,12 +55,17 @@ impl Access {
     pub(crate) async fn trim_audit(&self) -> Result<(), DocumentError> {
         let names = self.documents.names(audit::PREFIX, Consistency::Stale);
         let (ids, _) = names.await?;
-        let surplus = ids.len().saturating_sub(self.options.audit_keep);
-        for old in ids[..surplus].chunks(AT_ONCE) {
-            let txn = old.iter().fold(Txn::new(), |txn, id| {
-                txn.delete(Space::System, format!("{}{id}", audit::PREFIX))
-            });
-            self.documents.commit(txn).await?;
+        // Otherwise somebody who may change nothing could push out what others have changed.
+        let (refusals, changes): (Vec<String>, Vec<String>) =
+            ids.into_iter().partition(|id| id.ends_with(audit::REFUSED));
+        for ids in [refusals, changes] {
+            let surplus = ids.len().saturating_sub(self.options.audit_keep);
+            for old in ids[..surplus].chunks(AT_ONCE) {
+                let txn = old.iter().fold(Txn::new(), |txn, id| {
+                    txn.delete(Space::System, format!("{}{id}", audit::PREFIX))
+                });
+                self.documents.commit(txn).await?;
+            }
         }
         Ok(())
     }

@@ -14,6 +14,7 @@ use portolan_consensus::{Error as StoreError, TrustError};
 use portolan_dns::ProviderError;
 use portolan_engine::NodeError;
 use portolan_keyring::KeyringError;
+use portolan_plugins::PluginsError;
 use portolan_shards::ShardsError;
 use portolan_steering::{ErrorKind, SteeringError};
 use serde::Serialize;
@@ -236,6 +237,7 @@ impl From<ShardsError> for ApiError {
             ShardsError::Exists(_) => (StatusCode::CONFLICT, "exists"),
             ShardsError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
             ShardsError::NotEmpty(_) => (StatusCode::FORBIDDEN, "not_empty"),
+            ShardsError::Unavailable(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
             ShardsError::Policy(_) => (StatusCode::BAD_GATEWAY, "policy_failed"),
             ShardsError::Node { error, .. } => match error {
                 NodeError::Password(_) => (StatusCode::BAD_REQUEST, "node_password"),
@@ -286,6 +288,29 @@ impl From<SteeringError> for ApiError {
             message: error.message(),
             at,
         }
+    }
+}
+
+impl From<PluginsError> for ApiError {
+    fn from(error: PluginsError) -> Self {
+        let (status, code) = match &error {
+            PluginsError::Document(DocumentError::Store(store)) => return store.clone().into(),
+            PluginsError::Directory => (StatusCode::CONFLICT, "plugins_are_files"),
+            PluginsError::Component(_) | PluginsError::OtherName { .. } => {
+                (StatusCode::UNPROCESSABLE_ENTITY, "invalid")
+            }
+            PluginsError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
+            PluginsError::InUse { .. } => (StatusCode::CONFLICT, "in_use"),
+            PluginsError::Breaks { .. } => (StatusCode::CONFLICT, "breaks_users"),
+            PluginsError::Minority(_) | PluginsError::Lost(_) => {
+                (StatusCode::SERVICE_UNAVAILABLE, "unavailable")
+            }
+            PluginsError::Disk { .. } => (StatusCode::INSUFFICIENT_STORAGE, "disk"),
+            PluginsError::Failed(_) | PluginsError::Document(_) => {
+                (StatusCode::INTERNAL_SERVER_ERROR, "internal")
+            }
+        };
+        Self::new(status, code, error.to_string())
     }
 }
 

@@ -45,6 +45,7 @@ enum Item {
 /// A request that may pass.
 pub(crate) struct Entered {
     pub(crate) permit: Option<Permit>,
+    pub(crate) identity: Identity,
     /// What the audit is told about it, as soon as its status is known.
     pub(crate) record: Option<AuditEntry>,
 }
@@ -101,6 +102,7 @@ impl Guard {
             request.extensions_mut().insert(client);
             return Ok(Entered {
                 permit,
+                identity: Identity::nobody(),
                 record: None,
             });
         }
@@ -110,6 +112,7 @@ impl Guard {
             // by certificates who they are.
             return Ok(Entered {
                 permit: None,
+                identity: Identity::nobody(),
                 record: None,
             });
         }
@@ -140,12 +143,18 @@ impl Guard {
             Ok(permit) => permit,
             Err(too_many) => return Err(refused(too_many.into(), record)),
         };
-        let client = Client::new(identity, address, Some(&permit));
+        let client = Client::new(identity.clone(), address, Some(&permit));
         request.extensions_mut().insert(client);
         Ok(Entered {
             permit: Some(permit),
+            identity,
             record,
         })
+    }
+
+    /// Whether a client that has passed would still be let in.
+    pub(crate) fn still_admits(&self, identity: &Identity) -> bool {
+        self.access.still_admits(identity)
     }
 
     /// A page of another site in a browser on this machine also reaches a loopback listener. It never is let

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use axum::extract::{Request, State};
 use http::StatusCode;
-use portolan_consensus::{Admission, Application, TLS_REQUIRED, Welcoming};
+use portolan_access::AuditEntry;
+use portolan_consensus::{Admission, Application, JOIN_PATH, TLS_REQUIRED, Welcoming};
 use serde::{Deserialize, Serialize};
 
 use crate::connection::Connection;
@@ -59,7 +60,18 @@ pub(crate) async fn join(
     let remote = over_tls(&request)?;
     let body = json::read(request, BODY_LIMIT).await?;
     let application: Application = json::parse(&body, "")?;
-    Ok(Json(state.member.accept(&application, remote).await?))
+    let admission = state.member.accept(&application, remote).await?;
+    // The route is public, so its guard writes no entry.
+    state.access.record(AuditEntry {
+        who: "invitation".to_owned(),
+        address: Some(remote.to_canonical()),
+        method: "POST".to_owned(),
+        path: JOIN_PATH.to_owned(),
+        note: Some(format!("member {}", admission.id())),
+        status: 200,
+        ..AuditEntry::default()
+    });
+    Ok(Json(admission))
 }
 
 /// `POST /api/v1/members/welcome`: a group adds this standby.

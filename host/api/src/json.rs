@@ -40,8 +40,7 @@ impl<T: Serialize> IntoResponse for Json<T> {
 /// The request's body, at most `limit` bytes of it.
 pub(crate) async fn read(mut request: Request, limit: usize) -> Result<Received, ApiError> {
     let client = request.extensions_mut().remove::<Client>();
-    let share = client.and_then(|client| client.room);
-    receive(request.into_body(), limit, share.as_ref()).await
+    receive(request.into_body(), limit, client.as_ref()).await
 }
 
 /// Parses a body. `expected` describes the body that the route takes, in words or by example, for the error

@@ -82,9 +82,17 @@ where
         let running = entered.map(|entered| (entered, self.inner.call(request)));
         Box::pin(async move {
             let (answer, record) = match running {
-                Ok((Entered { permit, record }, handler)) => {
+                Ok((entered, handler)) => {
+                    let Entered {
+                        permit,
+                        identity,
+                        record,
+                    } = entered;
                     let answer = contained(handler).await;
-                    (answer.and_then(|answer| hold(answer, permit)), record)
+                    let route = Arc::clone(&route);
+                    let is_admitted = move || route.guard.still_admits(&identity);
+                    let held = answer.and_then(|answer| hold(answer, permit, is_admitted));
+                    (held, record)
                 }
                 Err(refused) => {
                     let (error, record) = route.guard.settle(*refused).await;

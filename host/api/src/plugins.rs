@@ -1,40 +1,242 @@
-//! The state of the files in the plugin directory: `/api/v1/plugins`.
+//! Plugins, and which versions of them the group trusts: `/api/v1/plugins`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use axum::extract::State;
-use portolan_sandbox::PluginStatus;
-use serde::Serialize;
+use axum::extract::{Request, State};
+use axum::response::Response;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures_util::future::join_all;
+use http::{HeaderMap, HeaderName, StatusCode};
+use portolan_plugins::{Accepted, Digest, Held};
+use portolan_sandbox::{Package, PluginState, PluginStatus};
+use serde::{Deserialize, Serialize};
 
-use crate::json::Json;
-use crate::params::Names;
+use crate::guard::Note;
+use crate::identity::Client;
+use crate::json::{self, Json};
+use crate::params::{Names, Params};
+use crate::status::ask_others;
+use crate::trouble::group::Reports;
+use crate::trouble::plugins::{Elsewhere, PluginFact, elsewhere, short};
 use crate::{ApiError, ApiState};
+
+type Shared = State<Arc<ApiState>>;
+
+/// The header with the signature file of an uploaded component, in base64.
+const SIGNATURE: HeaderName = HeaderName::from_static("portolan-signature");
 
 #[derive(Serialize)]
 pub(crate) struct List {
-    plugins: Vec<PluginStatus>,
+    plugins: Vec<View>,
+}
+
+/// A plugin on the answering member, or a file in its directory.
+#[derive(Serialize)]
+pub(crate) struct View {
+    #[serde(flatten)]
+    status: PluginStatus,
+    /// Who accepted this version, if the group trusts it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    accepted: Option<Acceptance>,
+    /// What would change, if the version is held.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    held: Option<Held>,
+    /// The members on which another version runs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    elsewhere: Vec<Elsewhere>,
+}
+
+#[derive(Serialize)]
+struct Acceptance {
+    by: String,
+    at_ms: u64,
+    previous: Option<Digest>,
+}
+
+/// `?force=true` accepts a version that does not work for all users of the plugin.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Force {
+    force: bool,
+}
+
+/// `?digest=` is a digest or its beginning; without it, there must be only one held version.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Choice {
+    digest: String,
+    force: bool,
 }
 
 /// `GET /api/v1/plugins`
-pub(crate) async fn list(State(state): State<Arc<ApiState>>) -> Json<List> {
+pub(crate) async fn list(State(state): Shared) -> Json<List> {
+    let (plugins, reports) = tokio::join!(state.plugins.list(), ask_others(&state.member));
+    let views = plugins.into_iter().map(|it| view(&state, &reports, it));
     Json(List {
-        plugins: state.plugins.list(),
+        plugins: join_all(views).await,
     })
 }
 
-/// `GET /api/v1/plugins/{name}`
-pub(crate) async fn one(
-    State(state): State<Arc<ApiState>>,
-    Names(name): Names,
-) -> Result<Json<PluginStatus>, ApiError> {
-    let status = state
-        .plugins
-        .list()
-        .into_iter()
-        .find(|plugin| plugin.name == name);
-    status.map(Json).ok_or_else(|| {
+/// `GET /api/v1/plugins/{name}`: the version that runs, if one does.
+pub(crate) async fn one(State(state): Shared, Names(name): Names) -> Result<Json<View>, ApiError> {
+    let mut plugins = state.plugins.list().await;
+    plugins.retain(|plugin| plugin.name == name);
+    plugins.sort_by_key(|plugin| plugin.state != PluginState::Ready);
+    let plugin = plugins.into_iter().next().ok_or_else(|| {
         ApiError::not_found(format!(
             "this member has no plugin {name}; GET /api/v1/plugins lists its plugins"
         ))
-    })
+    })?;
+    let reports = ask_others(&state.member).await;
+    Ok(Json(view(&state, &reports, plugin).await))
+}
+
+async fn view(state: &ApiState, reports: &Reports, status: PluginStatus) -> View {
+    let trusted = state.plugins.record(&status.name);
+    let is_this = |digest: &Digest| status.digest.as_ref() == Some(&digest.to_string());
+    let accepted = trusted.filter(|trusted| is_this(&trusted.digest));
+    let held = state.plugins.held(&status).await;
+    View {
+        accepted: accepted.map(|trusted| Acceptance {
+            by: trusted.by,
+            at_ms: trusted.at_ms,
+            previous: trusted.previous,
+        }),
+        elsewhere: match held {
+            // What runs has an entry of its own.
+            Some(_) => Vec::new(),
+            None => elsewhere(&status, reports),
+        },
+        held,
+        status,
+    }
+}
+
+/// `PUT /api/v1/plugins/{name}`: the body is the component, and a header has its signature.
+pub(crate) async fn install(
+    State(state): Shared,
+    client: Client,
+    Names(name): Names,
+    Params(Force { force }): Params<Force>,
+    request: Request,
+) -> Result<Response, ApiError> {
+    state.plugins.check_mode()?;
+    let signature = signature(request.headers())?;
+    let received = json::read(request, state.plugins.component_bytes()).await?;
+    let package = Package {
+        component: received.to_vec(),
+        signature,
+    };
+    // Others may need its room while this one is compiled.
+    drop(received);
+    let by = client.identity.name();
+    let accepted = state.plugins.install(&name, package, by, force).await?;
+    Ok(answer(&accepted))
+}
+
+fn signature(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
+    let Some(value) = headers.get(SIGNATURE) else {
+        return Ok(None);
+    };
+    let text = STANDARD.decode(value).ok();
+    let text = text.and_then(|text| String::from_utf8(text).ok());
+    let wrong = "the header portolan-signature has no signature file in base64";
+    text.ok_or_else(|| ApiError::invalid(wrong)).map(Some)
+}
+
+/// `POST /api/v1/plugins/{name}/accept`
+pub(crate) async fn accept(
+    State(state): Shared,
+    client: Client,
+    Names(name): Names,
+    Params(Choice { digest, force }): Params<Choice>,
+) -> Result<Response, ApiError> {
+    state.plugins.check_mode()?;
+    let digest = match digest.parse::<Digest>() {
+        Ok(digest) => digest,
+        Err(_) => chosen(&name, &held_versions(&state, &name).await, &digest)?,
+    };
+    let by = client.identity.name();
+    let accepted = state.plugins.accept(&name, digest, by, force).await?;
+    Ok(answer(&accepted))
+}
+
+/// `POST /api/v1/plugins/{name}/rollback`: back to the version before.
+pub(crate) async fn roll_back(
+    State(state): Shared,
+    client: Client,
+    Names(name): Names,
+    Params(Force { force }): Params<Force>,
+) -> Result<Response, ApiError> {
+    let by = client.identity.name();
+    let accepted = state.plugins.roll_back(&name, by, force).await?;
+    Ok(answer(&accepted))
+}
+
+/// `DELETE /api/v1/plugins/{name}`
+pub(crate) async fn remove(
+    State(state): Shared,
+    Names(name): Names,
+) -> Result<StatusCode, ApiError> {
+    state.plugins.remove(&name).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn answer(accepted: &Accepted) -> Response {
+    let mut response = json::answer(StatusCode::OK, accepted);
+    let digest = accepted.digest.to_string();
+    let note = Note(format!("version {} ({})", accepted.version, short(&digest)));
+    response.extensions_mut().insert(note);
+    response
+}
+
+/// The digests of the versions of a plugin that are held on any member.
+async fn held_versions(state: &ApiState, name: &str) -> BTreeSet<String> {
+    let (own, reports) = tokio::join!(state.plugins.list(), ask_others(&state.member));
+    let own = own.into_iter().map(PluginFact::from);
+    let others = reports.into_values().flatten();
+    let all = own.chain(others.flat_map(|report| report.plugins));
+    all.filter_map(|plugin| plugin.held_as(name)).collect()
+}
+
+/// The only held version whose digest begins like this.
+fn chosen(name: &str, held: &BTreeSet<String>, beginning: &str) -> Result<Digest, ApiError> {
+    let fitting = held.iter().filter(|digest| digest.starts_with(beginning));
+    match fitting.collect::<Vec<_>>()[..] {
+        [digest] => digest.parse().map_err(ApiError::invalid),
+        [] => Err(ApiError::not_found(format!(
+            "no version of the plugin {name} waits to be accepted, or none with this digest; `portolan plugin \
+             list` shows all"
+        ))),
+        ref several => {
+            let several: Vec<&str> = several.iter().map(|digest| short(digest)).collect();
+            let text = format!(
+                "several versions of the plugin {name} wait to be accepted: name one with `--digest` \
+                 (`?digest=`): {}",
+                several.join(", ")
+            );
+            Err(ApiError::new(StatusCode::CONFLICT, "ambiguous", text))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_version_is_chosen_by_the_beginning_of_its_digest_or_because_it_is_the_only_one() {
+        let [a, b] = [b"a", b"b"].map(|component| Digest::of(component));
+        let choose = |digests: &[Digest], beginning: &str| {
+            let held: BTreeSet<String> = digests.iter().map(ToString::to_string).collect();
+            chosen("powerdns", &held, beginning).map_err(|error| error.code)
+        };
+        assert_eq!(choose(&[a], ""), Ok(a));
+        assert_eq!(choose(&[a, b], &b.to_string()[..12]), Ok(b));
+        assert_eq!(choose(&[a, b], ""), Err("ambiguous"));
+        assert_eq!(choose(&[], ""), Err("not_found"));
+        assert_eq!(choose(&[a], "x"), Err("not_found"));
+    }
 }

@@ -129,7 +129,23 @@ fn table() -> Routes {
         .add("/api/v1/tls", Scope::Members, get(tls::show))
         .add("/api/v1/tls/rotate", Scope::Members, post(tls::rotate))
         .add("/api/v1/plugins", Scope::Plugins, get(plugins::list))
-        .add("/api/v1/plugins/{name}", Scope::Plugins, get(plugins::one));
+        .add(
+            "/api/v1/plugins/{name}",
+            Scope::Plugins,
+            get(plugins::one)
+                .put(plugins::install)
+                .delete(plugins::remove),
+        )
+        .add(
+            "/api/v1/plugins/{name}/accept",
+            Scope::Plugins,
+            post(plugins::accept),
+        )
+        .add(
+            "/api/v1/plugins/{name}/rollback",
+            Scope::Plugins,
+            post(plugins::roll_back),
+        );
     sharded_clusters(steering(tokens(group(routes))))
 }
 

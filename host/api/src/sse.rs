@@ -12,7 +12,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
 /// Proxies close connections that are idle for longer.
-const KEEP_ALIVE: Duration = Duration::from_secs(15);
+pub(crate) const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// `?watch=true`, or `?watch` alone, keeps the connection open and sends each event as it happens.
 #[derive(Default, Deserialize)]

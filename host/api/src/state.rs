@@ -6,7 +6,7 @@ use portolan_access::Access;
 use portolan_backup::Backups;
 use portolan_consensus::{Limits, Member};
 use portolan_keyring::Keyring;
-use portolan_sandbox::Plugins;
+use portolan_plugins::PluginTrust;
 use portolan_shards::Shards;
 use portolan_steering::Steering;
 use prometheus::Registry;
@@ -28,8 +28,8 @@ pub struct ApiState {
     pub backups: Arc<Backups>,
     /// The cluster key and its rotation.
     pub keyring: Arc<Keyring>,
-    /// The plugins of this daemon's directory.
-    pub plugins: Plugins,
+    /// This member's plugins, and which versions the group trusts.
+    pub plugins: Arc<PluginTrust>,
     /// The addresses and host names of this member.
     pub hosts: Arc<Hosts>,
     /// The secret that other DNS nodes send to this one.

@@ -19,6 +19,7 @@ use tokio::time::timeout;
 use crate::ApiState;
 use crate::json::Json;
 use crate::trouble::group::{Report, Reports, Row};
+use crate::trouble::plugins::PluginFact;
 use crate::trouble::{Kind, Trouble, clusters, dns, group, plugins, profile, workers};
 
 /// The topic under which members ask one another for reports.
@@ -33,7 +34,7 @@ const LAST_EVENTS: usize = 8;
 /// The state of the whole system, as the answering member sees it.
 #[derive(Debug, Serialize)]
 pub(crate) struct Status {
-    /// Whether nothing is in trouble.
+    /// Whether nothing is in trouble. Notices, which only ask for a decision, do not count.
     ok: bool,
     pub(crate) troubles: Vec<Trouble>,
     group: Group,
@@ -97,7 +98,7 @@ pub(crate) fn answer_members(state: &Arc<ApiState>) {
 /// This member's report on itself.
 pub(crate) async fn report(state: &ApiState) -> Report {
     let member = &state.member;
-    let installed = state.plugins.list().into_iter();
+    let installed = state.plugins.list().await.into_iter();
     let installed: Vec<_> = installed.map(Into::into).collect();
     let not_ready = member.ready().await.err();
     let disk = member.disk_trouble();
@@ -167,7 +168,7 @@ pub(crate) async fn survey(state: &ApiState) -> Status {
     if let (Ok(Ok(dns)), Ok(served)) = (&dns, served) {
         troubles.extend(dns::abandoned(&served, &dns.served));
     }
-    troubles.extend(differing(&own, &reports));
+    troubles.extend(of_plugins(&own, &reports));
     let dns = known("sites and zones", dns, &mut troubles);
     let clusters = known("clusters", clusters, &mut troubles);
     judge(own, &reports, dns, clusters, troubles)
@@ -200,7 +201,7 @@ fn judge(
         views.map(move |view| Worker { member, view })
     });
     Status {
-        ok: troubles.is_empty(),
+        ok: troubles.iter().all(|trouble| trouble.kind.is_notice()),
         troubles,
         workers: workers.collect(),
         group: Group {
@@ -233,9 +234,12 @@ fn known<T, E: ToString>(
     None
 }
 
-fn differing(own: &Report, reports: &Reports) -> Vec<Trouble> {
+/// The troubles that show when the plugins of all members are compared.
+fn of_plugins(own: &Report, reports: &Reports) -> Vec<Trouble> {
     let all = answered(own, reports);
-    plugins::differing(&all.map(|(id, report)| (id, &*report.plugins)).collect())
+    let all = all.map(|(id, report)| (id, &*report.plugins));
+    let all: BTreeMap<MemberId, &[PluginFact]> = all.collect();
+    [plugins::differing(&all), plugins::held(&all)].concat()
 }
 
 /// The reports that there are, this member's included.
@@ -249,7 +253,8 @@ fn answered<'a>(
     others.chain([(own.group.id, own)])
 }
 
-async fn ask_others(member: &Member) -> Reports {
+/// The reports of all other members.
+pub(crate) async fn ask_others(member: &Member) -> Reports {
     let others = member
         .addresses()
         .into_keys()

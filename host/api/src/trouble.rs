@@ -97,6 +97,8 @@ kinds! {
     PluginFailed = "plugin-failed",
     /// Members do not have the same plugins.
     PluginsDiffer = "plugins-differ",
+    /// A new version of a plugin waits for an operator, and the one before it goes on.
+    PluginHeld = "plugin-held",
     /// A majority cannot reach a site.
     SiteDown = "site-down",
     /// The state of a site is not known yet.
@@ -125,6 +127,13 @@ kinds! {
     MigrationStalled = "migration-stalled",
     /// A migration was given up and waits for an operator.
     MigrationFailed = "migration-failed",
+}
+
+impl Kind {
+    /// Whether it only asks for a decision, and nothing is down.
+    pub(crate) fn is_notice(self) -> bool {
+        self == Self::PluginHeld
+    }
 }
 
 #[cfg(test)]

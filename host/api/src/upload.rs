@@ -14,13 +14,14 @@ use bytes::{Bytes, BytesMut};
 use http::{Request, StatusCode, header};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
-use portolan_access::Room;
+use portolan_access::Kind;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::ApiError;
+use crate::identity::Client;
 
 /// How long a body may take to arrive.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(30);
@@ -33,6 +34,9 @@ const SMALL: usize = 64 << 10;
 /// The memory for all larger bodies in the process. A body that is larger than this takes all of it.
 const ROOM_KIB: u32 = 64 << 10;
 static ROOM: Semaphore = Semaphore::const_new(ROOM_KIB as usize);
+/// The memory for larger bodies of public requests, so that strangers keep only one another waiting.
+const STRANGERS_KIB: u32 = 16 << 10;
+static STRANGERS_ROOM: Semaphore = Semaphore::const_new(STRANGERS_KIB as usize);
 /// How long a body waits for room.
 const ROOM_WITHIN: Duration = Duration::from_secs(10);
 
@@ -54,16 +58,16 @@ impl Deref for Received {
     }
 }
 
-/// Waits for a body of at most `limit` bytes. `share` is the room for the bodies of its client.
+/// Waits for a body of at most `limit` bytes.
 pub(crate) async fn receive(
     body: Body,
     limit: usize,
-    share: Option<&Room>,
+    client: Option<&Client>,
 ) -> Result<Received, ApiError> {
     if body.size_hint().lower() > limit as u64 {
         return Err(too_large(limit));
     }
-    match timeout(ARRIVES_WITHIN, collect(body, limit, share)).await {
+    match timeout(ARRIVES_WITHIN, collect(body, limit, client)).await {
         Ok(received) => received,
         Err(_) => Err(ApiError::new(
             StatusCode::REQUEST_TIMEOUT,
@@ -76,13 +80,17 @@ pub(crate) async fn receive(
     }
 }
 
-async fn collect(mut body: Body, limit: usize, share: Option<&Room>) -> Result<Received, ApiError> {
+async fn collect(
+    mut body: Body,
+    limit: usize,
+    client: Option<&Client>,
+) -> Result<Received, ApiError> {
     // If the length is declared, the body waits for room before its first byte is read, so it stays with the
     // client.
     let told = body.size_hint().exact();
     let told = told.and_then(|length| usize::try_from(length).ok());
     let mut room = match told {
-        Some(length) if length > SMALL => Some(room_for(length, share).await?),
+        Some(length) if length > SMALL => Some(room_for(length, client).await?),
         _ => None,
     };
     let mut bytes = Bytes::new();
@@ -96,7 +104,7 @@ async fn collect(mut body: Body, limit: usize, share: Option<&Room>) -> Result<R
             return Err(too_large(limit));
         }
         if length > SMALL && room.is_none() {
-            room = Some(room_for(limit, share).await?);
+            room = Some(room_for(limit, client).await?);
         }
         // Most bodies come in one piece, which needs no copy.
         if bytes.is_empty() && more.is_empty() {
@@ -119,19 +127,24 @@ async fn collect(mut body: Body, limit: usize, share: Option<&Room>) -> Result<R
     })
 }
 
-async fn room_for(length: usize, share: Option<&Room>) -> Result<Held, ApiError> {
-    let kib = u32::try_from(length.div_ceil(1 << 10)).unwrap_or(ROOM_KIB);
+async fn room_for(length: usize, client: Option<&Client>) -> Result<Held, ApiError> {
+    let is_stranger = client.is_some_and(|client| client.identity.kind() == Kind::Nobody);
+    let (all, all_kib) = match is_stranger {
+        true => (&STRANGERS_ROOM, STRANGERS_KIB),
+        false => (&ROOM, ROOM_KIB),
+    };
+    let kib = u32::try_from(length.div_ceil(1 << 10)).unwrap_or(all_kib);
     let room = async {
         // Its own first: a client with many large bodies then keeps only itself waiting.
-        let own = match share {
-            Some(share) => share.take(length).await,
+        let own = match client.and_then(|client| client.room.as_ref()) {
+            Some(own) => own.take(length).await,
             None => None,
         };
-        let common = ROOM.acquire_many(kib.min(ROOM_KIB)).await.ok()?;
+        let common = all.acquire_many(kib.min(all_kib)).await.ok()?;
         Some((own, common))
     };
     timeout(ROOM_WITHIN, room).await.ok().flatten().ok_or_else(|| {
-        let held = ROOM_KIB >> 10;
+        let held = all_kib >> 10;
         ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "too_many_bodies",
@@ -229,6 +242,7 @@ impl Drop for Upload {
 #[cfg(test)]
 mod tests {
     use futures_util::stream;
+    use portolan_access::Identity;
 
     use super::*;
 
@@ -277,6 +291,11 @@ mod tests {
                 .is_ok()
         );
         drop(held);
+        assert!(receive(large(), all, None).await.is_ok());
+
+        let stranger = Client::new(Identity::nobody(), None, None);
+        let _filled = room_for(all, Some(&stranger)).await.unwrap();
+        assert!(receive(large(), all, Some(&stranger)).await.is_err());
         assert!(receive(large(), all, None).await.is_ok());
     }
 }

@@ -1,36 +1,15 @@
 //! Backups of a group of one.
 
 use std::fs;
-use std::path::Path;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use portolan_consensus::{
-    Key, Limits, Member, Options, RaftOptions, Record, Space, StartMode, Tls, Txn,
-};
+use portolan_consensus::testing::start_ready;
+use portolan_consensus::{Key, Member, Record, Space, Txn};
 
 use crate::{Backup, BackupError, BackupFile, Reader, Summary, read_file};
 
 type Row = (Space, Key, Record);
-
-async fn member(data: &Path) -> Member {
-    let options = Options {
-        id: Some(1),
-        advertise: "127.0.0.1:21001".to_owned(),
-        data: data.to_owned(),
-        start: StartMode::Bootstrap,
-        raft: RaftOptions::default(),
-        limits: Limits::default(),
-        tls: Tls::default(),
-        registry: prometheus::Registry::new(),
-    };
-    let member = Member::start(options).await.unwrap();
-    while member.ready().await.is_err() {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    member
-}
 
 async fn put(member: &Member, key: &str, value: impl Into<Bytes>) {
     let txn = Txn::new().put(Space::User, key, value);
@@ -55,7 +34,7 @@ fn read(backup: &[u8], piece: usize) -> Result<(Summary, Vec<Row>), BackupError>
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_shows_one_revision_while_writes_go_on() {
     let data = tempfile::tempdir().unwrap();
-    let member = member(data.path()).await;
+    let member = start_ready(data.path()).await;
     // More than fits into one part.
     for key in 0..5 {
         put(&member, &format!("kept/{key}"), vec![7; 100_000]).await;
@@ -92,7 +71,7 @@ async fn a_backup_shows_one_revision_while_writes_go_on() {
 #[tokio::test(flavor = "multi_thread")]
 async fn any_damage_is_noticed_and_its_place_named() {
     let data = tempfile::tempdir().unwrap();
-    let member = member(data.path()).await;
+    let member = start_ready(data.path()).await;
     put(&member, "a", "b").await;
     let whole = bytes(Backup::of(&member).await.unwrap());
     read(&whole, whole.len()).unwrap();
@@ -119,7 +98,7 @@ async fn any_damage_is_noticed_and_its_place_named() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_gets_its_name_when_it_is_whole() {
     let data = tempfile::tempdir().unwrap();
-    let member = member(&data.path().join("data")).await;
+    let member = start_ready(&data.path().join("data")).await;
     put(&member, "a", "b").await;
     let path = data.path().join("all.backup");
     let whole = bytes(Backup::of(&member).await.unwrap());
@@ -142,7 +121,7 @@ async fn a_file_gets_its_name_when_it_is_whole() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reader_that_goes_away_ends_its_backup() {
     let data = tempfile::tempdir().unwrap();
-    let member = member(data.path()).await;
+    let member = start_ready(data.path()).await;
     let mut stream = Box::pin(Backup::of(&member).await.unwrap().stream());
     assert!(stream.next().await.unwrap().is_ok());
     drop(stream);

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use reqwest::header::{self, HeaderMap};
 use reqwest::{Client, Method, RequestBuilder, Response, Url};
 use serde::de::DeserializeOwned;
@@ -22,6 +24,9 @@ const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
 const LIVENESS_PATH: &str = "/healthz";
 /// The time limit of a whole request: longer than the server's own of 90 s, so that its answer arrives.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(100);
+
+/// The header with a file's signature, in base64.
+const SIGNATURE: &str = "portolan-signature";
 
 /// A server's API.
 #[derive(Debug)]
@@ -180,6 +185,25 @@ impl Api {
         Ok(Answer {
             data,
             tag,
+            ..Answer::default()
+        })
+    }
+
+    /// Sends a file to the native API, and with it the text of its signature file.
+    pub(crate) async fn upload(
+        &self,
+        path: &str,
+        file: Vec<u8>,
+        signature: Option<&str>,
+    ) -> Result<Answer, ClientError> {
+        let mut request = self.request(Method::PUT, path).timeout(REQUEST_TIMEOUT);
+        if let Some(signature) = signature {
+            request = request.header(SIGNATURE, STANDARD.encode(signature));
+        }
+        let (_, body) = self.exchange(request.body(file)).await?;
+        let data = serde_json::from_slice(&body).map_err(|error| unreadable_answer(&error))?;
+        Ok(Answer {
+            data,
             ..Answer::default()
         })
     }

@@ -15,6 +15,7 @@ use crate::dns::DnsCommand;
 use crate::error::{ClientError, EXIT_CODES};
 use crate::key::{KeyState, Rotate};
 use crate::member::MemberCommand;
+use crate::plugin::{Accept, Install, List, Remove, Rollback, Show};
 use crate::run::Run;
 use crate::status::{Status, TROUBLE_CODES};
 use crate::tls::TlsCommand;
@@ -145,6 +146,46 @@ impl KeyCommand {
         match self {
             Self::Rotate(verb) => run(verb.connection, verb.arguments),
             Self::Status(verb) => run(verb.connection, verb.arguments),
+        }
+    }
+}
+
+/// The commands for plugins that ask a server.
+#[derive(Debug, Subcommand)]
+pub enum PluginCommand {
+    /// Show all plugins, and versions that wait to be accepted
+    #[command(after_help = EXIT_CODES)]
+    List(Verb<List>),
+    /// Show one plugin, and what a version that waits would change
+    #[command(after_help = EXIT_CODES)]
+    Show(Verb<Show>),
+    /// Install a plugin, or a new version of it, on all members
+    #[command(after_help = EXIT_CODES)]
+    Install(Verb<Install>),
+    /// Have a version run that waits in the plugin directory
+    #[command(after_help = EXIT_CODES)]
+    Accept(Verb<Accept>),
+    /// Go back to the version that ran before
+    #[command(after_help = EXIT_CODES)]
+    Rollback(Verb<Rollback>),
+    /// Remove a plugin that nobody uses; files in plugin directories stay
+    #[command(after_help = EXIT_CODES)]
+    Remove(Verb<Remove>),
+}
+
+impl PluginCommand {
+    /// Asks the server and prints its answer.
+    ///
+    /// # Errors
+    /// What went wrong, with its [`ClientError::exit_code`].
+    pub fn run(self) -> Result<(), ClientError> {
+        match self {
+            Self::List(verb) => run(verb.connection, verb.arguments),
+            Self::Show(verb) => run(verb.connection, verb.arguments),
+            Self::Install(verb) => run(verb.connection, verb.arguments),
+            Self::Accept(verb) => run(verb.connection, verb.arguments),
+            Self::Rollback(verb) => run(verb.connection, verb.arguments),
+            Self::Remove(verb) => run(verb.connection, verb.arguments),
         }
     }
 }

@@ -24,6 +24,7 @@ mod key_value;
 mod login;
 mod member;
 mod outline;
+mod plugin;
 mod run;
 mod sse;
 mod status;
@@ -31,7 +32,7 @@ mod table;
 mod tls;
 
 pub use clusters::PASSWORD_VARIABLE;
-pub use command::{ClientCommand, KeyCommand};
+pub use command::{ClientCommand, KeyCommand, PluginCommand};
 pub use connection::{DEFAULT_SERVER, SERVER_VARIABLE};
 pub use error::{ClientError, EXIT_CODES};
 pub use login::{CA_VARIABLE, TOKEN_FILE_VARIABLE, TOKEN_VARIABLE};

@@ -32,12 +32,11 @@ cannot be reached.
 
 A trouble is something that needs an operator's attention: a group without a leader, or with members that are \
 not ready, not heard or too far apart for their Raft profile; workers of the leader that keep failing; backups \
-that fail; plugins \
-that do not run or differ between members; sites and services that are down; zones that fail or have refused \
-changes; clusters with nodes that are down, need a resync or have a newer topology, or with migrations that \
-were given up. What an operator asked for (a drained or forced site) and work in progress (a zone with pending \
-changes) is shown, but is not a trouble. `--json` has the kind of each trouble, as the metric portolan_trouble \
-has.";
+that fail; plugins that do not run or differ between members; sites and services that are down; zones that \
+fail or have refused changes; clusters with nodes that are down, need a resync or have a newer topology, or with migrations that \
+were given up. What an operator asked for (a drained or forced site), work in progress (a zone with pending \
+changes) and versions of plugins that wait to be accepted are shown, but do not count. `--json` has the kind \
+of each trouble, as the metric portolan_trouble has.";
 
 /// The state of the whole system.
 #[derive(Debug, Args)]
@@ -47,6 +46,8 @@ pub struct Status {}
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct StatusReport {
+    /// Whether the troubles are only notices.
+    ok: bool,
     troubles: Vec<Trouble>,
     group: group::Group,
     workers: Vec<workers::Worker>,
@@ -77,6 +78,7 @@ impl Run for Status {
         }
         match report.troubles.len() {
             0 => Ok(()),
+            _ if report.ok => Ok(()),
             1 => Err(ClientError::Failed("1 thing is in trouble".to_owned())),
             more => Err(ClientError::Failed(format!("{more} things are in trouble"))),
         }
@@ -86,7 +88,7 @@ impl Run for Status {
 /// What is in trouble first, then all parts.
 fn status_text(report: &StatusReport, width: Option<u16>) -> String {
     let parts = [
-        troubles_text(&report.troubles),
+        troubles_text(&report.troubles, report.ok),
         group::text(&report.group, width),
         workers::text(&report.workers, width),
         steering::sites(report.sites.as_deref().unwrap_or_default(), width),
@@ -98,15 +100,16 @@ fn status_text(report: &StatusReport, width: Option<u16>) -> String {
     parts.join("\n\n")
 }
 
-fn troubles_text(troubles: &[Trouble]) -> String {
+fn troubles_text(troubles: &[Trouble], are_notices: bool) -> String {
     let troubles = troubles.iter().map(|trouble| match trouble.since_ms {
         Some(since) => format!("  {} (since {})", trouble.message, time(since)),
         None => format!("  {}", trouble.message),
     });
     let troubles: Vec<String> = troubles.collect();
-    match troubles.is_empty() {
-        true => "Nothing is in trouble.".to_owned(),
-        false => format!("In trouble:\n{}", troubles.join("\n")),
+    match troubles.join("\n") {
+        none if none.is_empty() => "Nothing is in trouble.".to_owned(),
+        notices if are_notices => format!("Nothing is in trouble. To decide:\n{notices}"),
+        troubles => format!("In trouble:\n{troubles}"),
     }
 }
 
@@ -133,5 +136,11 @@ mod tests {
              {headline}\n\nSites: 1 down\nSITE  STATE\nsh    down"
         );
         assert_eq!(status_text(&from_value(report).unwrap(), None), expected);
+
+        let notice =
+            json!({"ok": true, "troubles": [{"message": "a plugin waits"}], "group": group});
+        let text = status_text(&from_value(notice).unwrap(), None);
+        let expected = format!("Nothing is in trouble. To decide:\n  a plugin waits\n\n{headline}");
+        assert_eq!(text, expected);
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use portolan_alerts::{SendOptions, Sender};
 use portolan_cocoa_wire::ClusterInfo;
-use portolan_consensus::{Limits, Member, Options, RaftOptions, StartMode, Tls};
+use portolan_consensus::{Member, Options, testing};
 use portolan_dns::fixtures::zone;
 use portolan_dns::twin::{Twin, Twins};
 use portolan_health::{DetectOptions, Detector, ProbeOptions, Prober};
@@ -83,16 +83,9 @@ async fn rig() -> Rig {
 impl Rig {
     async fn start() -> Self {
         let data = tempfile::tempdir().unwrap();
-        let registry = Registry::new();
         let member = Member::start(Options {
-            id: None,
             advertise: "127.0.0.1:8420".to_owned(),
-            data: data.path().to_owned(),
-            start: StartMode::Bootstrap,
-            raft: RaftOptions::default(),
-            limits: Limits::default(),
-            tls: Tls::default(),
-            registry: registry.clone(),
+            ..testing::options(data.path())
         })
         .await
         .unwrap();
@@ -105,7 +98,7 @@ impl Rig {
             data: data.path().to_owned(),
         };
         let options = SteeringOptions::default();
-        let steering = Steering::new(member.clone(), ports, options, &registry).unwrap();
+        let steering = Steering::new(member.clone(), ports, options, &Registry::new()).unwrap();
         Self {
             steering,
             member,

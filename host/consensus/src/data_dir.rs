@@ -91,10 +91,10 @@ impl MemberFile {
     }
 }
 
-/// The data directory, held by this process until dropped.
+/// The data directory, held by this process until it is released or dropped.
 pub(crate) struct DataDir {
     path: PathBuf,
-    _lock: File,
+    lock: File,
 }
 
 impl DataDir {
@@ -112,7 +112,7 @@ impl DataDir {
         match lock.try_lock() {
             Ok(()) => Ok(Self {
                 path: path.to_path_buf(),
-                _lock: lock,
+                lock,
             }),
             Err(TryLockError::WouldBlock) => Err(StartError::Held {
                 path: path.to_path_buf(),
@@ -136,6 +136,13 @@ impl DataDir {
 
     pub(crate) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Lets others open the directory: a stopped member writes nothing more, but tasks that are about to end may
+    /// keep it in memory for a moment.
+    pub(crate) fn release(&self) {
+        // The lock ends with the process in any case.
+        let _ = self.lock.unlock();
     }
 
     pub(crate) fn log(&self) -> PathBuf {

@@ -65,7 +65,8 @@ struct Head {
 }
 
 #[derive(Deserialize)]
-struct Body<D> {
+struct Whole<D> {
+    version: u32,
     document: D,
 }
 
@@ -90,6 +91,12 @@ pub fn decode<D: Document>(key: &str, text: &[u8]) -> Result<D, DocumentError> {
         message,
     };
     let damaged = |error: serde_json::Error| fail(format!("is damaged: {error}"));
+    // Nearly always, reading it once is enough. Otherwise its head says why it cannot be read.
+    if let Ok(whole) = serde_json::from_slice::<Whole<D>>(text)
+        && whole.version <= D::VERSION
+    {
+        return Ok(whole.document);
+    }
     let head: Head = serde_json::from_slice(text).map_err(damaged)?;
     if head.version > D::VERSION {
         return Err(fail(format!(
@@ -101,8 +108,8 @@ pub fn decode<D: Document>(key: &str, text: &[u8]) -> Result<D, DocumentError> {
             head.written_by
         )));
     }
-    let body: Body<D> = serde_json::from_slice(text).map_err(damaged)?;
-    Ok(body.document)
+    let whole: Whole<D> = serde_json::from_slice(text).map_err(damaged)?;
+    Ok(whole.document)
 }
 
 /// The documents of one space.
@@ -137,6 +144,26 @@ impl Documents {
     ) -> Result<Option<Stored<D>>, DocumentError> {
         let record = self.member.get(self.space, key, consistency).await?;
         record.map(|record| stored(key, &record)).transpose()
+    }
+
+    /// Reads one document like [`load`](Self::load). If `known` is still the stored version, it is copied,
+    /// which costs much less than decoding.
+    ///
+    /// # Errors
+    /// See [`DocumentError`].
+    pub async fn load_or_copy<D: Document + Clone>(
+        &self,
+        key: &str,
+        known: Option<&Stored<D>>,
+        consistency: Consistency,
+    ) -> Result<Option<Stored<D>>, DocumentError> {
+        let Some(record) = self.member.get(self.space, key, consistency).await? else {
+            return Ok(None);
+        };
+        match known {
+            Some(known) if known.modified == record.modified => Ok(Some(known.clone())),
+            _ => stored(key, &record).map(Some),
+        }
     }
 
     /// The keys below `prefix`, without the prefix, and their documents. One may be unreadable while others

@@ -564,6 +564,16 @@ pub enum StartError {
         /// What is wrong with them.
         reason: String,
     },
+    /// The group is from before TLS, and its members cannot reach one another to found an authority.
+    #[error(
+        "member {id} has to speak TLS with the others, and has no certificate of its group: start all members once \
+         with `insecure = true`, and without `access.required`, until `portolan tls show` lists a certificate for \
+         each. Then start them as now"
+    )]
+    Uncertified {
+        /// The member.
+        id: MemberId,
+    },
     /// Options that contradict each other or openraft's rules.
     #[error("raft settings: {0}")]
     Options(String),

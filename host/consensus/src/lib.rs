@@ -12,7 +12,8 @@
 //! The group has a certificate authority (`tls`), and new members enter by invitation (`invitation`). Members of two
 //! successive releases work together (`versions`, `features`).
 //!
-//! Crates above this one see nothing of openraft, `raft-log` or sled.
+//! Crates above this one see nothing of openraft, `raft-log` or sled. Their tests start a group of one with `testing`
+//! (feature `testing`).
 
 #![forbid(unsafe_code)]
 
@@ -44,7 +45,6 @@ mod membership;
 mod membership_change;
 mod metrics;
 mod moving;
-mod objects;
 mod observe;
 mod options;
 mod peers;
@@ -60,8 +60,8 @@ mod standing;
 mod start;
 mod strangers;
 mod telemetry;
-#[cfg(test)]
-mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 mod tls;
 mod unsound;
 mod versions;
@@ -84,12 +84,11 @@ pub use key_id::KeyId;
 pub use member::{Committed, Leadership, Member, NotReady};
 pub use membership_change::MembershipChange;
 pub use metrics::MetricsView;
-pub use objects::{Objects, object};
 pub use options::{Limits, Options, Profile, RaftOptions, ReadMode, StartMode};
 pub use peers::{PEER_PATH, PEER_PROTOCOL, TLS_REQUIRED};
 pub use portolan_store::{
-    Consistency, Event, Guard, Key, MemberId, Op, Page, Record, Revision, Scan, Space, Txn, Watch,
-    WatchError,
+    Consistency, Event, Guard, Key, MemberId, Objects, Op, Page, Record, Revision, Scan, Space,
+    Txn, Watch, WatchError, object,
 };
 pub use questions::AskError;
 pub use recover::Recovery;

@@ -153,6 +153,11 @@ impl Member {
         Ok(self.0.store.get(space, key))
     }
 
+    /// Reads one key as this member has applied it, without waiting.
+    pub fn peek(&self, space: Space, key: &str) -> Option<Record> {
+        self.0.store.get(space, key)
+    }
+
     /// Reads keys in order, all as of one revision.
     ///
     /// # Errors
@@ -333,11 +338,9 @@ impl Member {
         let log = self.0.log.inventory();
         // An error loses nothing: the log's entries are on disk in any case.
         let _ = tokio::task::spawn_blocking(move || log.write()).await;
-        self.0
-            .checkpointer
-            .stop()
-            .await
-            .map_err(|error| self.stopped_by(error.to_string()))
+        let stopped = self.0.checkpointer.stop().await;
+        self.group().dir.release();
+        stopped.map_err(|error| self.stopped_by(error.to_string()))
     }
 
     /// Waits until this member has applied everything that is acknowledged.

@@ -87,6 +87,7 @@ impl Member {
             features.check(&group.versions, group.dir.path())?;
         }
         upkeep::renew(&group, &state);
+        upkeep::check(&group)?;
         let last = log.last().max(state.applied).map_or(0, |id| id.index);
         confirmed::check(&group, last, &options.raft).await?;
         let directories = Directories::of(group.dir.path(), [group.dir.log(), group.dir.state()])

@@ -1,4 +1,10 @@
-//! A group of one, for tests that need a Raft core.
+//! A group of one member, for tests of this crate and of those above it.
+
+#![allow(
+    clippy::expect_used,
+    clippy::unwrap_used,
+    reason = "helpers of tests fail like tests"
+)]
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,9 +15,12 @@ use crate::member::Member;
 use crate::options::{Limits, Options, RaftOptions, StartMode};
 use crate::tls::credentials::Tls;
 
-/// Starts a member in this directory, and founds a group where it is empty.
-pub(crate) async fn start(data: &Path) -> Member {
-    let options = Options {
+/// Longer than any election takes on a busy machine.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The options of a member that founds a group if this directory is empty.
+pub fn options(data: &Path) -> Options {
+    Options {
         id: Some(1),
         advertise: "127.0.0.1:21001".to_owned(),
         data: data.to_owned(),
@@ -20,15 +29,29 @@ pub(crate) async fn start(data: &Path) -> Member {
         limits: Limits::default(),
         tls: Tls::default(),
         registry: Registry::new(),
-    };
-    Member::start(options).await.unwrap()
+    }
+}
+
+/// Starts a member in this directory. Its first requests wait until it leads.
+pub async fn start(data: &Path) -> Member {
+    Member::start(options(data)).await.unwrap()
 }
 
 /// As [`start`], but returns when the member accepts writes.
-pub(crate) async fn start_ready(data: &Path) -> Member {
+pub async fn start_ready(data: &Path) -> Member {
     let member = start(data).await;
-    while member.ready().await.is_err() {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    until_ready(&member).await;
     member
+}
+
+/// Returns when the member accepts writes.
+pub async fn until_ready(member: &Member) {
+    let ready = async {
+        while member.ready().await.is_err() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, ready)
+        .await
+        .expect("the member leads alone");
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use secrecy::SecretString;
 use tokio::sync::watch;
 
@@ -27,22 +28,47 @@ pub struct Account {
     pub calls_per_second: Option<NonZeroU32>,
 }
 
-/// Why an account cannot be connected: the binding does not fit the installed plugins.
+/// Why an account cannot be connected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{at}: {message}")]
-pub struct ConnectError {
-    /// The path of the binding's field: `plugin`, `credentials.api-key`, `settings.url`.
-    pub at: String,
-    /// What is wrong and what to do.
-    pub message: String,
+pub enum ConnectError {
+    /// The binding does not fit the installed plugins.
+    #[error("{at}: {message}")]
+    Refused {
+        /// The path of the binding's field: `plugin`, `credentials.api-key`, `settings.url`.
+        at: String,
+        /// What is wrong and what to do.
+        message: String,
+    },
+    /// The plugin is being compiled. The account can be connected afterwards, without any change.
+    #[error("the plugin {plugin} is being compiled ({seconds} s so far); try again soon")]
+    Compiling {
+        /// The plugin's name.
+        plugin: String,
+        /// For how long, in seconds.
+        seconds: u64,
+    },
+    /// This member is getting the version of the plugin that the group runs. The account can be connected
+    /// afterwards, without any change.
+    #[error("this member is getting the plugin {plugin} from the others; try again soon")]
+    Awaited {
+        /// The plugin's name.
+        plugin: String,
+    },
 }
 
 /// Connects accounts, through the installed plugins or through twins in tests.
+#[async_trait]
 pub trait Providers: Send + Sync {
     /// Checks the account against what the plugin declares (credentials, settings schema, hosts)
     /// and connects it.
     fn connect(&self, account: Account) -> Result<Arc<dyn DnsProvider>, ConnectError>;
 
-    /// Ticks whenever a plugin is added, removed or changed.
+    /// Called before a binding of this plugin is stored. From then on, the group may run no other version of the
+    /// plugin than the one that the binding was checked with.
+    async fn adopt(&self, _plugin: &str, _binding: &BindingName) -> Result<(), ConnectError> {
+        Ok(())
+    }
+
+    /// Ticks whenever a plugin is added, removed, changed or compiled.
     fn changes(&self) -> watch::Receiver<u64>;
 }

@@ -81,6 +81,7 @@ struct State {
     bad: BTreeMap<RecordKey, ProviderError>,
     lie: Option<Lie>,
     account: Option<Account>,
+    is_compiling: bool,
 }
 
 /// A provider with its zones in memory.
@@ -241,6 +242,12 @@ impl Twin {
     /// The account that was connected last.
     pub fn account(&self) -> Option<Account> {
         self.state.lock().account.clone()
+    }
+
+    /// Lets nobody connect while its plugin is being compiled.
+    pub fn set_compiling(&self, is_compiling: bool) {
+        self.state.lock().is_compiling = is_compiling;
+        self.tick();
     }
 
     /// Notifies all listeners that providers have changed.
@@ -511,12 +518,17 @@ pub struct Twins(pub Arc<Twin>);
 
 impl Providers for Twins {
     fn connect(&self, account: Account) -> Result<Arc<dyn DnsProvider>, ConnectError> {
+        let mut state = self.0.state.lock();
         match account.plugin.as_str() {
+            "twin" if state.is_compiling => Err(ConnectError::Compiling {
+                plugin: account.plugin,
+                seconds: 12,
+            }),
             "twin" => {
-                self.0.state.lock().account = Some(account);
+                state.account = Some(account);
                 Ok(Arc::clone(&self.0) as Arc<dyn DnsProvider>)
             }
-            other => Err(ConnectError {
+            other => Err(ConnectError::Refused {
                 at: "plugin".to_owned(),
                 message: format!("there is no plugin {other}"),
             }),

@@ -1,16 +1,14 @@
 //! The rotation in a group of one.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_consensus::documents::{Document, Documents, encode};
-use portolan_consensus::{
-    ClusterKey, Consistency, Limits, Member, Options, RaftOptions, Space, StartMode, Tls, Txn,
-};
+use portolan_consensus::testing::start_ready;
+use portolan_consensus::{ClusterKey, Consistency, Space, Txn};
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -42,24 +40,6 @@ fn sealed(key: &ClusterKey, name: &str) -> Account {
     }
 }
 
-async fn start(data: &Path) -> Member {
-    let options = Options {
-        id: Some(1),
-        advertise: "127.0.0.1:21001".to_owned(),
-        data: data.to_owned(),
-        start: StartMode::Bootstrap,
-        raft: RaftOptions::default(),
-        limits: Limits::default(),
-        tls: Tls::default(),
-        registry: prometheus::Registry::new(),
-    };
-    let member = Member::start(options).await.unwrap();
-    while member.ready().await.is_err() {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    member
-}
-
 async fn done(keyring: &Keyring) -> KeyStatus {
     for _ in 0..600 {
         let status = keyring.status().await.unwrap();
@@ -74,7 +54,7 @@ async fn done(keyring: &Keyring) -> KeyStatus {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rotation_seals_every_secret_again_and_drops_the_old_key() {
     let data = tempfile::tempdir().unwrap();
-    let member = start(data.path()).await;
+    let member = start_ready(data.path()).await;
     let old = ClusterKey::read(data.path()).unwrap();
     let lost = ClusterKey::random();
     for (key, name) in [(&old, "a"), (&old, "b"), (&lost, "c")] {

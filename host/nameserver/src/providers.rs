@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use portolan_consensus::Member;
-use portolan_dns::{Account, ConnectError, DnsProvider, Providers};
+use portolan_dns::{Account, BindingName, ConnectError, DnsProvider, Providers};
 use tokio::sync::watch;
 
 use crate::local::Local;
@@ -26,25 +27,33 @@ impl LocalProviders {
     }
 }
 
+#[async_trait]
 impl Providers for LocalProviders {
     fn connect(&self, account: Account) -> Result<Arc<dyn DnsProvider>, ConnectError> {
         if account.plugin != PLUGIN {
             return self.next.connect(account);
         }
         if let Some(name) = account.credentials.keys().next() {
-            return Err(ConnectError {
+            return Err(ConnectError::Refused {
                 at: format!("credentials.{name}"),
                 message: "the provider local uses no credentials".to_owned(),
             });
         }
         if !account.hosts.is_empty() {
-            return Err(ConnectError {
+            return Err(ConnectError::Refused {
                 at: "hosts".to_owned(),
                 message: "the provider local sends no requests; leave them out".to_owned(),
             });
         }
         let settings = Settings::parse(account.settings)?;
         Ok(Arc::new(Local::new(self.member.clone(), settings)))
+    }
+
+    async fn adopt(&self, plugin: &str, binding: &BindingName) -> Result<(), ConnectError> {
+        match plugin {
+            PLUGIN => Ok(()),
+            plugin => self.next.adopt(plugin, binding).await,
+        }
     }
 
     fn changes(&self) -> watch::Receiver<u64> {

@@ -142,7 +142,7 @@ fn rname(contact: &str) -> Result<String, String> {
 }
 
 fn wrong(at: String, message: String) -> ConnectError {
-    ConnectError { at, message }
+    ConnectError::Refused { at, message }
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-use portolan_consensus::{Limits, Member, RaftOptions, StartMode, Tls};
+use portolan_consensus::{Member, testing};
 use portolan_dns::twin::{Twin, Twins};
 use portolan_dns::{
     Account, BindingName, Change, DnsProvider, DomainName, LineCode, Outcome, Providers,
@@ -91,18 +91,7 @@ struct World {
 impl World {
     async fn start() -> Self {
         let data = TempDir::new().unwrap();
-        let member = Member::start(portolan_consensus::Options {
-            id: None,
-            advertise: "127.0.0.1:8420".to_owned(),
-            data: data.path().to_owned(),
-            start: StartMode::Bootstrap,
-            raft: RaftOptions::default(),
-            limits: Limits::default(),
-            tls: Tls::default(),
-            registry: Registry::new(),
-        })
-        .await
-        .unwrap();
+        let member = testing::start(data.path()).await;
         let twins = Arc::new(Twins(Twin::new(&zone())));
         let account = Account {
             binding: BindingName::parse("main").unwrap(),

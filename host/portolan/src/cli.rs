@@ -12,6 +12,7 @@ use crate::config::ConfigError;
 use crate::init::Init;
 use crate::keys::KeyCommand;
 use crate::layers::{CONFIG_VARIABLE, Flag, Loaded, load};
+use crate::plugins::PluginCommand;
 use crate::recover::Recover;
 use crate::restore::Restore;
 use crate::telemetry::LogFormat;
@@ -52,6 +53,9 @@ pub enum Command {
     /// Show, export and rotate the cluster key, which seals secrets in the store
     #[command(subcommand)]
     Key(KeyCommand),
+    /// Install, accept, show and sign plugins; compile them ahead of the daemon's next start
+    #[command(subcommand)]
+    Plugin(PluginCommand),
     /// Check or print the configuration
     #[command(subcommand)]
     Config(ConfigCommand),

@@ -13,7 +13,8 @@ use portolan_consensus::{
 use portolan_health::{DetectOptions, ProbeOptions};
 use portolan_keyring::KeyOptions;
 use portolan_nameserver::Options as NameserverOptions;
-use portolan_sandbox::SandboxOptions;
+use portolan_plugins::TrustMode;
+use portolan_sandbox::{PublicKey, SandboxOptions};
 use portolan_shards::ShardsOptions;
 use portolan_steering::SteeringOptions;
 use portolan_tls::TlsFiles;
@@ -42,6 +43,12 @@ pub struct Config {
     pub id: Option<MemberId>,
     /// The directory of plugins, which are reloaded when they change.
     pub plugins: Option<PathBuf>,
+    /// What decides which version of a plugin runs.
+    pub plugins_trust: TrustMode,
+    /// The keys that are trusted to sign plugins.
+    pub plugins_keys: Vec<PublicKey>,
+    /// Whether only plugins run that one of these keys has signed.
+    pub plugins_require_signature: bool,
     /// An invitation, or members of the group to join, when the data directory is empty.
     pub join: Vec<String>,
     /// Wait for a group to add this member when the data directory is empty.
@@ -89,6 +96,9 @@ impl Default for Config {
             data: PathBuf::from("./portolan-data"),
             id: None,
             plugins: None,
+            plugins_trust: TrustMode::default(),
+            plugins_keys: Vec::new(),
+            plugins_require_signature: false,
             join: Vec::new(),
             standby: false,
             insecure: false,
@@ -135,6 +145,9 @@ impl Config {
         }
         if self.contract.secret.is_some() && self.contract.secret_file.is_some() {
             return Err(ConfigError::SecretTwice);
+        }
+        if self.plugins_require_signature && self.plugins_keys.is_empty() {
+            return Err(ConfigError::NobodySigns);
         }
         telemetry::filter(&self.log.level).map_err(|error| ConfigError::LogLevel {
             level: self.log.level.clone(),
@@ -282,6 +295,11 @@ pub enum ConfigError {
          out of the configuration"
     )]
     SecretTwice,
+    /// No plugin could run.
+    #[error(
+        "plugins_require_signature needs public keys in plugins_keys; `portolan plugin keygen` makes one"
+    )]
+    NobodySigns,
     /// Ids start at 1.
     #[error("id = 0 is not a member id; they start at 1")]
     IdZero,

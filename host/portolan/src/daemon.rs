@@ -19,7 +19,8 @@ use portolan_engine::Engines;
 use portolan_health::{Detector, ProbeSetupError, Prober};
 use portolan_keyring::Keyring;
 use portolan_nameserver::{LocalProviders, Nameserver};
-use portolan_sandbox::{Plugins, Sandbox, SandboxOptions, SetupError};
+use portolan_plugins::PluginTrust;
+use portolan_sandbox::{Plugins, Sandbox, SandboxOptions, SetupError, Signers};
 use portolan_shards::Shards;
 use portolan_steering::{PluginProviders, Ports, Steering};
 use portolan_tls::TlsError;
@@ -34,10 +35,9 @@ use crate::cluster_nodes::ClusterNodes;
 use crate::config::{Config, ConfigError};
 use crate::contract_options::SecretError;
 use crate::first_steps::FirstSteps;
+use crate::plugin_users::PluginUsers;
+use crate::plugins;
 use crate::sealed::sealed_documents;
-
-/// The directory of compiled plugins within the data directory, unless the configuration names another one.
-const PLUGIN_CACHE: &str = "plugin-cache";
 
 /// How often a starting daemon checks whether it is ready, and how often it logs that it is not.
 const READY_POLL: Duration = Duration::from_millis(20);
@@ -117,6 +117,7 @@ impl Daemon {
         parts.spawn(Arc::clone(&state.shards).run(stop.clone()));
         parts.spawn(Arc::clone(&state.keyring).run(stop.clone()));
         parts.spawn(Arc::clone(&state.backups).run(stop.clone()));
+        parts.spawn(Arc::clone(&state.plugins).run(stop.clone()));
         parts.spawn(answer_queries(nameserver, stop.clone()));
         parts.spawn(watch_troubles(Arc::clone(&state), stop.clone()));
         door.admit_members(member.clone());
@@ -202,8 +203,14 @@ async fn start(
     })
     .await?;
     let access = Access::new(member.clone(), config.access, lets_all_in, own_data.clone())?;
-    let sandbox = Sandbox::new(sandbox, &registry)?;
-    let plugins = Plugins::open(sandbox, config.plugins).await?;
+    let sandbox = Sandbox::with_compiler(sandbox, &registry, plugins::compiler())?;
+    let signers = Signers {
+        keys: config.plugins_keys,
+        are_required: config.plugins_require_signature,
+    };
+    let plugins = Plugins::open_signed(sandbox, config.plugins, signers).await?;
+    let mode = config.plugins_trust;
+    let trust = PluginTrust::new(member.clone(), plugins.clone(), mode, &own_data);
     let engines = Engines::new(&format!("portolan-{}", member.id()));
     let policies = Arc::new(plugins.clone());
     let shards = Shards::new(member.clone(), engines, policies, config.shards, &registry)?;
@@ -218,6 +225,10 @@ async fn start(
         data: own_data,
     };
     let steering = Steering::new(member.clone(), ports, config.steering, &registry)?;
+    trust.used_by(Arc::new(PluginUsers {
+        steering: Arc::clone(&steering),
+        shards: Arc::clone(&shards),
+    }));
     let nameserver = Nameserver::start(member.clone(), config.dns, &registry).await?;
     let state = ApiState {
         backups: Backups::new(member.clone(), config.backup, &registry)?,
@@ -227,7 +238,7 @@ async fn start(
         access,
         shards,
         steering,
-        plugins,
+        plugins: trust,
         contract,
         limits: config.limits,
         registry,
@@ -269,7 +280,7 @@ fn keep_callers_from_private_networks(config: &mut Config) {
 /// The sandbox's options, with the defaults that only the daemon knows.
 fn sandbox_options(options: SandboxOptions, data: &std::path::Path, url: String) -> SandboxOptions {
     let standard = SandboxOptions::default();
-    let cache_dir: PathBuf = options.cache_dir.unwrap_or_else(|| data.join(PLUGIN_CACHE));
+    let cache_dir = plugins::cache_dir(&options, data);
     let server = if options.server == standard.server {
         url
     } else {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::{CommandFactory as _, Parser as _};
 use clap_complete::{Shell, generate};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use portolan::cli::{Command, ConfigCommand, Options};
 use portolan::{Cli, ConfigError, Daemon, DaemonError, Signals, config, panics, telemetry};
 use portolan_client::ClientError;
@@ -27,6 +28,7 @@ fn main() -> ExitCode {
         Command::Recover(recover) => recover.run(),
         Command::Restore(restore) => restore.run(),
         Command::Key(command) => command.run(),
+        Command::Plugin(command) => command.run(),
         Command::Config(ConfigCommand::Check(options)) => check(&options),
         Command::Config(ConfigCommand::Show { default: true, .. }) => {
             print(config::EXAMPLE.as_bytes())
@@ -91,6 +93,7 @@ fn serve(options: &Options) -> anyhow::Result<()> {
     // The allocator asks for huge pages, which nearly doubles the resident memory of many small values for a
     // few per cent of speed. A kernel without huge pages is not an error.
     let _ = nix::sys::prctl::set_thp_disable(true);
+    raise_open_files();
     for warning in loaded.warnings {
         tracing::warn!("{warning}");
     }
@@ -108,7 +111,17 @@ fn serve(options: &Options) -> anyhow::Result<()> {
         let daemon = Daemon::from_config(loaded.config, registry).await?;
         Ok(daemon.run(signals.first()).await?)
     });
-    // Work that still blocks a thread, such as the compilation of a plugin, is abandoned.
+    // Work that still blocks a thread is abandoned.
     runtime.shutdown_timeout(Duration::from_secs(1));
     outcome
+}
+
+/// Takes as many open files as this process may have. Most systems begin with 1,024, for the sake of old programs, and
+/// every connection is one.
+fn raise_open_files() {
+    let files = Resource::RLIMIT_NOFILE;
+    let raised = getrlimit(files).and_then(|(_, most)| setrlimit(files, most, most));
+    if let Err(error) = raised {
+        tracing::warn!(%error, "cannot raise the limit of open files");
+    }
 }

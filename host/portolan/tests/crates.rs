@@ -42,6 +42,10 @@ const LAYERS: &[&[(&str, &str)]] = &[
     &[
         ("shards", "Sharded clusters: topology, failover, migration."),
         (
+            "plugins",
+            "Which versions of plugins the group trusts, and their components.",
+        ),
+        (
             "nameserver",
             "The embedded DNS server, which is the provider `local`.",
         ),

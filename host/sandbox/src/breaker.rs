@@ -1,17 +1,20 @@
-//! The circuit breaker: a plugin that keeps failing is not called for a while.
+//! The circuit breaker: a function of a plugin that keeps failing is not called for a while.
 
 use std::{
-    collections::HashMap,
+    collections::BTreeMap,
     time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
 
-/// The breakers of one version of a plugin, by binding. A new version starts with new ones.
+use crate::CallSite;
+
+/// The breakers of one version of a plugin: one for each binding and function, so that the other
+/// functions go on. A new version starts with new ones.
 pub(crate) struct Breakers {
     threshold: u32,
     pause: Duration,
-    bindings: Mutex<HashMap<String, Breaker>>,
+    sites: Mutex<BTreeMap<CallSite, Breaker>>,
 }
 
 #[derive(Clone, Default)]
@@ -47,15 +50,15 @@ impl Breakers {
         Self {
             threshold,
             pause,
-            bindings: Mutex::default(),
+            sites: Mutex::default(),
         }
     }
 
-    /// Whether this binding may be called now. An open breaker allows one trial call after each
-    /// pause.
-    pub(crate) fn admit(&self, binding: &str, now: Instant) -> Result<(), Open> {
-        let mut bindings = self.bindings.lock();
-        let Some(breaker) = bindings.get_mut(binding) else {
+    /// Whether this function may be called for this binding now. An open breaker allows one trial
+    /// call after each pause.
+    pub(crate) fn admit(&self, at: &CallSite, now: Instant) -> Result<(), Open> {
+        let mut sites = self.sites.lock();
+        let Some(breaker) = sites.get_mut(at) else {
             return Ok(());
         };
         match breaker.open(now) {
@@ -68,14 +71,14 @@ impl Breakers {
         }
     }
 
-    pub(crate) fn succeeded(&self, binding: &str) {
-        self.bindings.lock().remove(binding);
+    pub(crate) fn succeeded(&self, at: &CallSite) {
+        self.sites.lock().remove(at);
     }
 
     /// Counts a failure. Returns true if the breaker is now open.
-    pub(crate) fn failed(&self, binding: &str, now: Instant, why: String) -> bool {
-        let mut bindings = self.bindings.lock();
-        let breaker = bindings.entry(binding.to_owned()).or_default();
+    pub(crate) fn failed(&self, at: &CallSite, now: Instant, why: String) -> bool {
+        let mut sites = self.sites.lock();
+        let breaker = sites.entry(at.clone()).or_default();
         breaker.failures += 1;
         breaker.last = why;
         if breaker.failures >= self.threshold {
@@ -84,15 +87,11 @@ impl Breakers {
         breaker.open_until.is_some()
     }
 
-    /// The bindings that are not called at the moment, in order.
-    pub(crate) fn open(&self, now: Instant) -> Vec<(String, Open)> {
-        let bindings = self.bindings.lock();
-        let mut open: Vec<_> = bindings
-            .iter()
-            .filter_map(|(binding, breaker)| Some((binding.clone(), breaker.open(now)?)))
-            .collect();
-        open.sort_by(|a, b| a.0.cmp(&b.0));
-        open
+    /// The bindings and functions that are not called at the moment, in order.
+    pub(crate) fn open(&self, now: Instant) -> Vec<(CallSite, Open)> {
+        let sites = self.sites.lock();
+        let open = |(at, breaker): (&CallSite, &Breaker)| Some((at.clone(), breaker.open(now)?));
+        sites.iter().filter_map(open).collect()
     }
 }
 
@@ -100,18 +99,27 @@ impl Breakers {
 mod tests {
     use super::*;
 
+    fn at(binding: &str, function: &'static str) -> CallSite {
+        CallSite {
+            plugin: "p".into(),
+            binding: binding.into(),
+            function,
+        }
+    }
+
     #[test]
     fn it_opens_after_failures_in_a_row_and_closes_after_a_good_trial() {
         let pause = Duration::from_secs(10);
         let breakers = Breakers::new(2, pause);
         let start = Instant::now();
-        assert!(!breakers.failed("a", start, "one".into()));
-        breakers.succeeded("a");
-        assert!(!breakers.failed("a", start, "two".into()));
-        assert!(breakers.failed("a", start, "three".into()));
+        let lines = at("a", "lines");
+        assert!(!breakers.failed(&lines, start, "one".into()));
+        breakers.succeeded(&lines);
+        assert!(!breakers.failed(&lines, start, "two".into()));
+        assert!(breakers.failed(&lines, start, "three".into()));
 
         let open = breakers
-            .admit("a", start + Duration::from_secs(4))
+            .admit(&lines, start + Duration::from_secs(4))
             .unwrap_err();
         assert_eq!(
             open,
@@ -121,16 +129,17 @@ mod tests {
                 last: "three".into()
             }
         );
-        assert!(
-            breakers.admit("b", start).is_ok(),
-            "another binding is not concerned"
-        );
+        for other in [at("b", "lines"), at("a", "read")] {
+            assert!(breakers.admit(&other, start).is_ok(), "{other}");
+            breakers.succeeded(&other);
+        }
+        assert_eq!(breakers.open(start).len(), 1, "others do not close it");
 
         let later = start + pause;
-        assert!(breakers.admit("a", later).is_ok(), "one trial");
-        assert!(breakers.admit("a", later).is_err(), "and only one");
-        breakers.succeeded("a");
-        assert!(breakers.admit("a", later).is_ok());
+        assert!(breakers.admit(&lines, later).is_ok(), "one trial");
+        assert!(breakers.admit(&lines, later).is_err(), "and only one");
+        breakers.succeeded(&lines);
+        assert!(breakers.admit(&lines, later).is_ok());
         assert!(breakers.open(later).is_empty());
     }
 
@@ -139,8 +148,9 @@ mod tests {
         let pause = Duration::from_secs(1);
         let breakers = Breakers::new(1, pause);
         let start = Instant::now();
-        breakers.failed("a", start, "x".into());
-        assert!(breakers.admit("a", start + pause).is_ok());
-        assert!(breakers.admit("a", start + 2 * pause).is_ok());
+        let lines = at("a", "lines");
+        breakers.failed(&lines, start, "x".into());
+        assert!(breakers.admit(&lines, start + pause).is_ok());
+        assert!(breakers.admit(&lines, start + 2 * pause).is_ok());
     }
 }

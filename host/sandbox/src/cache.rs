@@ -28,16 +28,35 @@ pub(crate) struct CodeCache {
     max_bytes: u64,
 }
 
-/// Code from the cache with a verified digest.
+/// Code that this program has compiled, in this process or in another one: its digest, and the code.
 pub(crate) struct OwnCode(Vec<u8>);
 
+const DIGEST_BYTES: usize = 32;
+
 impl OwnCode {
+    /// Compiles a component for engines that are set up like this one.
+    pub(crate) fn compile(engine: &Engine, component: &[u8]) -> wasmtime::Result<Self> {
+        let code = engine.precompile_component(component)?;
+        let mut bytes = Sha256::digest(&code).to_vec();
+        bytes.extend_from_slice(&code);
+        Ok(Self(bytes))
+    }
+
+    /// Takes back what [`OwnCode::with_digest`] has returned; none if it has changed since then.
+    pub(crate) fn checked(bytes: Vec<u8>) -> Option<Self> {
+        let (digest, code) = bytes.split_at_checked(DIGEST_BYTES)?;
+        (Sha256::digest(code).as_slice() == digest).then_some(Self(bytes))
+    }
+
     pub(crate) fn as_bytes(&self) -> &[u8] {
         &self.0[DIGEST_BYTES..]
     }
-}
 
-const DIGEST_BYTES: usize = 32;
+    /// The code after its digest, for a file or another process.
+    pub(crate) fn with_digest(&self) -> &[u8] {
+        &self.0
+    }
+}
 
 impl CodeCache {
     /// Opens `dir`, or creates it. Only this user may have write access to it.
@@ -85,7 +104,7 @@ impl CodeCache {
                 return None;
             }
         };
-        let loaded = match checked(bytes) {
+        let loaded = match OwnCode::checked(bytes) {
             Some(code) => native::load(engine, &code).map_err(|error| format!("{error:#}")),
             None => Err("its digest does not match its content".to_owned()),
         };
@@ -103,23 +122,23 @@ impl CodeCache {
         }
     }
 
-    /// Stores a compiled component. A failure is logged; the next start then compiles again.
-    pub(crate) fn store(&self, digest: &str, component: &Component) {
+    /// Whether the cache has code for the component with this digest.
+    pub(crate) fn has(&self, digest: &str) -> bool {
+        self.path(digest).exists()
+    }
+
+    /// Stores the code of a component. A failure is logged; the next start then compiles again.
+    pub(crate) fn store(&self, digest: &str, code: &OwnCode) {
         let path = self.path(digest);
-        let stored = component
-            .serialize()
-            .map_err(|error| io::Error::other(format!("{error:#}")))
-            .and_then(|code| self.write(&path, &code))
-            .and_then(|()| self.evict());
+        let stored = self.write(&path, code).and_then(|()| self.evict());
         if let Err(error) = stored {
             tracing::warn!(path = %path.display(), %error, "cannot store a compiled plugin");
         }
     }
 
-    fn write(&self, path: &Path, code: &[u8]) -> io::Result<()> {
+    fn write(&self, path: &Path, code: &OwnCode) -> io::Result<()> {
         let mut file = tempfile::NamedTempFile::new_in(&self.dir)?;
-        file.write_all(&Sha256::digest(code))?;
-        file.write_all(code)?;
+        file.write_all(code.with_digest())?;
         file.persist(path).map_err(|error| error.error)?;
         Ok(())
     }
@@ -151,16 +170,13 @@ impl CodeCache {
     }
 }
 
-fn checked(bytes: Vec<u8>) -> Option<OwnCode> {
-    let (digest, code) = bytes.split_at_checked(DIGEST_BYTES)?;
-    (Sha256::digest(code).as_slice() == digest).then_some(OwnCode(bytes))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const EMPTY: &str = "(component)";
+    fn empty(engine: &Engine) -> OwnCode {
+        OwnCode::compile(engine, b"(component)").unwrap()
+    }
 
     fn only_file(dir: &Path) -> PathBuf {
         let mut files: Vec<_> = fs::read_dir(dir)
@@ -177,7 +193,7 @@ mod tests {
         let engine = Engine::default();
         let cache = CodeCache::open(&dir.path().join("code"), &engine, 1 << 20).unwrap();
         assert!(cache.load(&engine, "aa").is_none());
-        cache.store("aa", &Component::new(&engine, EMPTY).unwrap());
+        cache.store("aa", &empty(&engine));
         assert!(cache.load(&engine, "aa").is_some());
         assert!(cache.load(&engine, "bb").is_none());
 
@@ -198,7 +214,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let engine = Engine::default();
         let cache = CodeCache::open(dir.path(), &engine, 1 << 20).unwrap();
-        cache.store("aa", &Component::new(&engine, EMPTY).unwrap());
+        cache.store("aa", &empty(&engine));
         let other = Engine::new(wasmtime::Config::new().epoch_interruption(true)).unwrap();
         let cache = CodeCache::open(dir.path(), &other, 1 << 20).unwrap();
         assert!(cache.load(&other, "aa").is_none());
@@ -209,7 +225,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let engine = Engine::default();
         let cache = CodeCache::open(dir.path(), &engine, 0).unwrap();
-        cache.store("aa", &Component::new(&engine, EMPTY).unwrap());
+        cache.store("aa", &empty(&engine));
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
     }
 

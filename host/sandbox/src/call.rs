@@ -15,7 +15,7 @@ use crate::{
     CallError, CallSite, Plugin, PolicyError, ProviderError,
     binding::Binding,
     guard::Budget,
-    log::CallLog,
+    log::{CallLog, shortened},
     plugin::Inner,
     state::{Ended, State},
 };
@@ -36,6 +36,9 @@ pub(crate) enum OwnError {
 
 /// Bytes that one host call may carry in addition to the request body: headers, URL, log fields.
 const HOST_CALL_OVERHEAD: usize = 1 << 20;
+
+/// The most characters that are kept of a failure's text. A plugin can quote a whole result in it.
+const LONGEST_FAILURE: usize = 4_000;
 
 /// Whether a function may send requests.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -61,10 +64,10 @@ pub(crate) async fn call<T: Send + 'static>(
     };
     let result = admitted(inner, binding, &at, http, run)
         .await
-        .and_then(|value| {
-            check(&value).map_err(|reason| CallError::Answer {
-                at: at.clone(),
-                reason,
+        .and_then(|(value, denial)| {
+            check(&value).map_err(|reason| {
+                let at = at.clone();
+                CallError::Answer { at, reason }.with_denial(denial.as_deref())
             })?;
             Ok(value)
         });
@@ -73,14 +76,14 @@ pub(crate) async fn call<T: Send + 'static>(
 }
 
 /// Checks everything that needs no instance, waits for a slot, and runs the call on the sandbox's
-/// threads.
+/// threads. Returns the result and the last denial.
 async fn admitted<T: Send + 'static>(
     inner: &Arc<Inner>,
     binding: &Arc<Binding>,
     at: &CallSite,
     http: Http,
     run: Run<T>,
-) -> Result<T, CallError> {
+) -> Result<(T, Option<String>), CallError> {
     if let Err(error) = &binding.fits {
         return Err(CallError::Binding {
             at: at.clone(),
@@ -108,7 +111,7 @@ async fn admitted<T: Send + 'static>(
     // waiting.
     inner
         .breakers
-        .admit(&at.binding, Instant::now())
+        .admit(at, Instant::now())
         .map_err(|open| CallError::Breaker {
             at: at.clone(),
             retry_in: open.retry_in,
@@ -156,14 +159,15 @@ async fn slot(
 }
 
 /// Runs the call in its own instance. Nothing that a plugin does to its memory outlives the call,
-/// so a fault, a secret or a leak of one call cannot reach the next.
+/// so a fault, a secret or a leak of one call cannot reach the next. Returns the result and the
+/// last denial.
 async fn instance<T>(
     inner: &Arc<Inner>,
     binding: Arc<Binding>,
     at: CallSite,
     http: Http,
     run: Run<T>,
-) -> Result<T, CallError> {
+) -> Result<(T, Option<String>), CallError> {
     let limits = &inner.limits;
     let _ticking = inner.sandbox.ticker.tick();
     let budget = match http {
@@ -188,16 +192,18 @@ async fn instance<T>(
     metrics.duration(&at.plugin, at.function, started.elapsed().as_secs_f64());
     metrics.computed(&at.plugin, at.function, store.data().meter.computed);
 
-    match called {
-        Ok(Ok(Ok(value))) => Ok(value),
-        Ok(Ok(Err(OwnError::Provider(error)))) => Err(CallError::Provider { at, error }),
-        Ok(Ok(Err(OwnError::Policy(error)))) => Err(CallError::Policy { at, error }),
-        Ok(Err(error)) => Err(ended(inner, at, store.data(), &error)),
-        Err(_) => Err(CallError::Deadline {
+    let denial = store.data().denial();
+    let error = match called {
+        Ok(Ok(Ok(value))) => return Ok((value, denial)),
+        Ok(Ok(Err(OwnError::Provider(error)))) => CallError::Provider { at, error },
+        Ok(Ok(Err(OwnError::Policy(error)))) => CallError::Policy { at, error },
+        Ok(Err(error)) => ended(inner, at, store.data(), &error),
+        Err(_) => CallError::Deadline {
             at,
             limit: deadline,
-        }),
-    }
+        },
+    };
+    Err(error.with_denial(denial.as_deref()))
 }
 
 /// Why a call ended without a result.
@@ -263,16 +269,15 @@ fn settle(inner: &Inner, at: &CallSite, error: Option<&CallError>) {
     inner.calls.fetch_add(1, Ordering::Relaxed);
     match error {
         Some(error) if error.counts_against_plugin() => {
-            inner.failures.fetch_add(1, Ordering::Relaxed);
             tracing::warn!(plugin = at.plugin, binding = at.binding, %error, "plugin call ended");
-            let open = inner
-                .breakers
-                .failed(&at.binding, Instant::now(), error.to_string());
-            metrics.breaker(&at.plugin, &at.binding, open);
+            let text = shortened(&error.to_string(), LONGEST_FAILURE);
+            inner.failures.add(at, text.clone());
+            let open = inner.breakers.failed(at, Instant::now(), text);
+            metrics.breaker(at, open);
         }
         None | Some(CallError::Provider { .. } | CallError::Policy { .. }) => {
-            inner.breakers.succeeded(&at.binding);
-            metrics.breaker(&at.plugin, &at.binding, false);
+            inner.breakers.succeeded(at);
+            metrics.breaker(at, false);
         }
         // The plugin was not called.
         Some(_) => {}

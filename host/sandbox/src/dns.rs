@@ -171,9 +171,11 @@ impl DnsPlugin {
             Box::pin(async move {
                 let answer = guest
                     .portolan_dns_provider()
-                    .call_normalize(store, &zone, &sets)
+                    .call_normalize(&mut *store, &zone, &sets)
                     .await?;
-                Ok(answer.map(convert::each).map_err(Into::into))
+                let denial = store.data().denial();
+                let each = |results| convert::each(results, denial.as_deref());
+                Ok(answer.map(each).map_err(Into::into))
             })
         });
         self.call("normalize", Http::Allowed, run, |answers| {
@@ -204,9 +206,11 @@ impl DnsPlugin {
             Box::pin(async move {
                 let answer = guest
                     .portolan_dns_provider()
-                    .call_apply(store, &zone, &changes)
+                    .call_apply(&mut *store, &zone, &changes)
                     .await?;
-                Ok(answer.map(convert::each).map_err(Into::into))
+                let denial = store.data().denial();
+                let each = |results| convert::each(results, denial.as_deref());
+                Ok(answer.map(each).map_err(Into::into))
             })
         });
         self.call("apply", Http::Allowed, run, |answers| {

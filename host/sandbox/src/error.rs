@@ -1,10 +1,12 @@
 //! All errors of loading and calling plugins. Each text says what an operator needs to know.
 
+mod denial;
+
 use std::{fmt, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::PluginKind;
+use crate::{PluginKind, SignatureError};
 
 /// Why a component was not accepted as a plugin.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,6 +71,14 @@ pub enum LoadError {
     /// The code cannot be compiled or linked.
     #[error("it cannot be compiled: {0}")]
     Compile(String),
+    /// No trusted key has signed it, and one must.
+    #[error(
+        "{0}; if you trust this version, sign it with `portolan plugin sign FILE --key KEYFILE`"
+    )]
+    Unsigned(SignatureError),
+    /// The version would not work where the one before it does.
+    #[error("the version before it goes on, because this one would break {0}")]
+    NotAdmitted(String),
     /// Another file already provides a plugin with this name.
     #[error("{holder} already provides a plugin named `{name}`; remove one of the two")]
     NameTaken {
@@ -134,7 +144,7 @@ pub enum BindingError {
 }
 
 /// The call that an error belongs to.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallSite {
     /// The plugin's name.
     pub plugin: String,
@@ -232,7 +242,7 @@ pub enum CallError {
     Trap {
         /// The call.
         at: CallSite,
-        /// The trap, the plugin's own panic message if there is one, and where it happened.
+        /// The trap, and the last lines that the plugin wrote.
         reason: String,
     },
     /// The plugin returned a result that cannot be valid.
@@ -243,7 +253,7 @@ pub enum CallError {
         /// What is wrong with it.
         reason: String,
     },
-    /// The plugin failed too often in a row, so it is not called for a while.
+    /// The function failed too often in a row for this binding, so it is not called for a while.
     #[error(
         "{at}: not called, because it failed {failures} times in a row; next attempt in {retry_in:?}; last failure: {last}"
     )]
@@ -256,6 +266,14 @@ pub enum CallError {
         failures: u32,
         /// The last failure.
         last: String,
+    },
+    /// The call failed in another way after a request of it was denied, which may be the reason.
+    #[error("{error}; a request was denied: {denial}")]
+    Denied {
+        /// How the call failed.
+        error: Box<CallError>,
+        /// What was denied, and the command that grants it.
+        denial: String,
     },
     /// No slot became free, so the plugin was not called.
     #[error("{at}: not called: no slot became free within {waited:?} (`{option}` is {slots})")]
@@ -290,6 +308,7 @@ impl CallError {
             | CallError::Binding { .. }
             | CallError::Breaker { .. }
             | CallError::Busy { .. } => false,
+            CallError::Denied { error, .. } => error.may_have_acted(),
             _ => true,
         }
     }
@@ -316,6 +335,7 @@ impl CallError {
             CallError::Trap { .. } => "trap",
             CallError::Answer { .. } => "answer",
             CallError::Breaker { .. } => "breaker",
+            CallError::Denied { error, .. } => error.kind(),
             CallError::Busy { .. } => "busy",
             CallError::Host { .. } => "host",
         }
@@ -324,16 +344,17 @@ impl CallError {
     /// Whether the sandbox had to end the call or reject its result. Such failures open the circuit
     /// breaker; a provider's own errors do not.
     pub(crate) fn counts_against_plugin(&self) -> bool {
-        matches!(
-            self,
+        match self {
             CallError::Deadline { .. }
-                | CallError::Compute { .. }
-                | CallError::Memory { .. }
-                | CallError::Stack { .. }
-                | CallError::HostCalls { .. }
-                | CallError::Trap { .. }
-                | CallError::Answer { .. }
-        )
+            | CallError::Compute { .. }
+            | CallError::Memory { .. }
+            | CallError::Stack { .. }
+            | CallError::HostCalls { .. }
+            | CallError::Trap { .. }
+            | CallError::Answer { .. } => true,
+            CallError::Denied { error, .. } => error.counts_against_plugin(),
+            _ => false,
+        }
     }
 }
 

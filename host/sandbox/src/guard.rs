@@ -95,12 +95,13 @@ impl Guard {
             result.as_ref().map_or_else(HttpError::kind, |_| "ok"),
         );
         if let Err(HttpError::Denied(reason)) = &result {
-            tracing::warn!(plugin = self.plugin, binding = self.grants.binding, %reason, "request denied");
+            self.denied(budget, "request", reason);
         }
         result
     }
 
     async fn follow(&self, budget: &Budget, request: Request) -> Result<Response, HttpError> {
+        budget.check()?;
         let url = exact_url(&request.url)?;
         self.check(&url, None)?;
         let headers = self.headers(request.headers)?;
@@ -240,6 +241,7 @@ impl Guard {
     /// Computes an HMAC chain that starts with a credential.
     pub(crate) fn sign(
         &self,
+        budget: &Budget,
         credential: &str,
         algorithm: Algorithm,
         prefix: &str,
@@ -255,7 +257,12 @@ impl Guard {
         }
         let secret: &SecretString =
             secrets::find(credential, &self.declared, &self.grants.credentials)
-                .map_err(|error| self.explain(error))?;
+                .map_err(|error| self.explain(error))
+                .inspect_err(|error| {
+                    if let SignError::Denied(reason) = error {
+                        self.denied(budget, "credential", reason);
+                    }
+                })?;
         let mut key = Zeroizing::new(Vec::with_capacity(
             prefix.len() + secret.expose_secret().len() + suffix.len(),
         ));

@@ -1,15 +1,21 @@
 //! Reads what a component is from its bytes. Nothing is compiled or run.
 
+use sha2::{Digest, Sha256};
 use wasmparser::{Encoding, Parser, Payload};
 
-use crate::{LoadError, Manifest, PluginKind, manifest};
+use crate::{LoadError, Manifest, PluginKind, manifest, schema::Schema};
 
-/// A component that passed the checks and may be compiled.
-#[derive(Debug)]
+/// What is known of a component that passed the checks and may be compiled.
 pub(crate) struct Inspected {
     pub(crate) kind: PluginKind,
     pub(crate) manifest: Manifest,
+    /// The schema in the manifest.
+    pub(crate) schema: Schema,
     pub(crate) imports: Vec<String>,
+    /// SHA-256 of the component, in hexadecimal.
+    pub(crate) digest: String,
+    /// The component's size in bytes.
+    pub(crate) size: usize,
 }
 
 /// Everything that a plugin may import, as linked in [`crate::sandbox`]. [`PluginKind`] restricts
@@ -146,9 +152,17 @@ pub(crate) fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
     }
     Ok(Inspected {
         kind,
+        schema: Schema::compile(&manifest.settings)?,
         manifest,
         imports,
+        digest: digest(component),
+        size: component.len(),
     })
+}
+
+/// SHA-256 of a component, in hexadecimal.
+pub(crate) fn digest(component: &[u8]) -> String {
+    hex::encode(Sha256::digest(component))
 }
 
 fn is_offered(import: &str) -> bool {

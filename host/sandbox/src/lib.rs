@@ -1,10 +1,11 @@
 //! The plugin host: loads, checks, grants, limits and calls WebAssembly components.
 //!
-//! [`Sandbox::load`] reads what a component imports and what its manifest requests, compiles it,
-//! and returns a [`Plugin`]. Nothing runs until it is called. [`Plugin::dns`] binds it to an
-//! operator's [`Grants`]. Each method of the resulting [`DnsPlugin`] is one call: a fresh instance
-//! with a deadline, a memory limit, and budgets for computing, host calls, requests, bytes and log
-//! lines. A misbehaving plugin ends only its own call, with a [`CallError`].
+//! [`Sandbox::load`] reads what a component imports and what its manifest requests, compiles it, and
+//! returns a [`Plugin`]. With a [`Compiler`], a process of its own compiles it. Nothing runs until it
+//! is called. [`Plugin::dns`] binds it to an operator's [`Grants`]. Each method of the resulting
+//! [`DnsPlugin`] is one call: a fresh instance with a deadline, a memory limit, and budgets for
+//! computing, host calls, requests, bytes and log lines. A misbehaving plugin ends only its own call,
+//! with a [`CallError`].
 //!
 //! [`Plugins::policy`] returns a [`MigrationPolicy`]. It is called in the same way, but has access
 //! to nothing that could make two plans for the same input differ.
@@ -13,15 +14,18 @@
 //! grants and addresses, inserts credentials or signs with them, and masks them in responses.
 //! Credentials never enter the sandbox.
 //!
-//! [`Plugins`] follows a directory of plugin files. No other crate of the daemon depends on
-//! wasmtime.
+//! [`Plugins`] follows a directory of plugin files, and compiles them in the background. A [`Trust`] can
+//! say which versions run, and [`Signers`] whose signatures they need. No other crate of the daemon
+//! depends on wasmtime.
 
 mod binding;
 mod breaker;
 mod cache;
 mod call;
+mod compiler;
 mod dns;
 mod error;
+mod failures;
 mod grants;
 mod guard;
 mod inspect;
@@ -31,6 +35,7 @@ mod log;
 mod manifest;
 mod metrics;
 pub mod migration;
+mod minisign;
 mod native;
 mod options;
 mod plugin;
@@ -38,9 +43,11 @@ mod registry;
 mod sandbox;
 mod schema;
 mod server;
+mod signers;
 mod state;
 mod wit;
 
+pub use compiler::{Compiler, compile_for_parent};
 pub use dns::{
     Capabilities, Change, DnsPlugin, Features, Line, Outcome, RecordKey, RecordPage, RecordSet,
     RecordValue, Zone, ZonePage,
@@ -48,12 +55,17 @@ pub use dns::{
 pub use error::{
     BindingError, CallError, CallSite, LoadError, PolicyError, ProviderError, SetupError,
 };
+pub use failures::LastFailure;
 pub use grants::{Grants, HostGrant, HostGrantError};
 pub use guard::Lookup;
 pub use kind::PluginKind;
 pub use manifest::{CredentialAsk, LimitAsks, Manifest, Rate};
 pub use migration::MigrationPolicy;
+pub use minisign::{KeyError, KeyId, PublicKey, SecretKey, SignatureError};
 pub use options::{Limits, SandboxOptions};
 pub use plugin::Plugin;
-pub use registry::{Asks, BreakerStatus, PluginState, PluginStatus, Plugins};
+pub use registry::{
+    Asks, BreakerStatus, PluginState, PluginStatus, Plugins, Trust, Verdict, plugin_files,
+};
 pub use sandbox::Sandbox;
+pub use signers::{Package, Signers};

@@ -1,59 +1,148 @@
 //! Turns the bytes of a component into a plugin: checked, compiled, linked.
 
-use std::sync::Arc;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
-use sha2::{Digest, Sha256};
 use wasmtime::component::Component;
 
 use crate::{
     LoadError, Plugin, PluginKind, Sandbox,
+    cache::OwnCode,
     inspect::{Inspected, inspect},
+    native,
     plugin::World,
-    schema::Schema,
     wit::{DnsProviderPre, migration::MigrationPolicyPre},
 };
+
+/// A component that has passed all checks that need no compiling.
+pub(crate) struct Draft {
+    pub(crate) inspected: Arc<Inspected>,
+    bytes: Vec<u8>,
+}
 
 impl Sandbox {
     /// Checks a component and compiles it, or takes the compiled code from the cache. The component
     /// does not run.
     pub async fn load(self: &Arc<Self>, component: Vec<u8>) -> Result<Plugin, LoadError> {
-        let sandbox = self.clone();
-        self.handle()
-            .spawn_blocking(move || sandbox.load_blocking(&component))
-            .await
-            .unwrap_or_else(|error| {
-                Err(LoadError::Compile(format!("the compiler failed: {error}")))
-            })
+        self.load_from(|| Ok(component)).await
     }
 
-    fn load_blocking(self: Arc<Self>, bytes: &[u8]) -> Result<Plugin, LoadError> {
-        let limit = self.options.component_bytes;
-        if bytes.len() > limit {
-            return Err(LoadError::TooLarge {
-                size: bytes.len(),
-                limit,
-            });
+    /// As [`Sandbox::load`], with a component that takes time to get.
+    pub(crate) async fn load_from(
+        self: &Arc<Self>,
+        read: impl FnOnce() -> Result<Vec<u8>, LoadError> + Send + 'static,
+    ) -> Result<Plugin, LoadError> {
+        let draft = self.check(read).await?;
+        match self.cached(&draft).await? {
+            Some(plugin) => Ok(plugin),
+            None => self.compile(draft).await,
         }
-        let Inspected {
-            kind,
-            manifest,
-            imports,
-        } = inspect(bytes)?;
-        let schema = Schema::compile(&manifest.settings)?;
-        let digest = hex::encode(Sha256::digest(bytes));
-        let component = self.compile(&digest, bytes)?;
-        let world = self
-            .link(kind, &component)
-            .map_err(|error| LoadError::Compile(format!("{error:#}")))?;
-        Ok(Plugin::new(
-            self,
-            manifest,
-            imports,
-            digest,
-            bytes.len(),
-            schema,
-            world,
-        ))
+    }
+
+    /// Whether the cache has the plugin's code, so that the next start need not compile it.
+    pub fn has_code(&self, plugin: &Plugin) -> bool {
+        let cache = self.cache.as_ref();
+        cache.is_some_and(|cache| cache.has(plugin.digest()))
+    }
+
+    /// Reads a component and checks it.
+    pub(crate) async fn check(
+        self: &Arc<Self>,
+        read: impl FnOnce() -> Result<Vec<u8>, LoadError> + Send + 'static,
+    ) -> Result<Arc<Draft>, LoadError> {
+        self.blocking(move |sandbox| {
+            let (bytes, limit) = (read()?, sandbox.options.component_bytes);
+            if bytes.len() > limit {
+                return Err(LoadError::TooLarge {
+                    size: bytes.len(),
+                    limit,
+                });
+            }
+            Ok(Arc::new(Draft {
+                inspected: Arc::new(inspect(&bytes)?),
+                bytes,
+            }))
+        })
+        .await
+    }
+
+    /// The plugin, if its code is in the cache.
+    pub(crate) async fn cached(
+        self: &Arc<Self>,
+        draft: &Arc<Draft>,
+    ) -> Result<Option<Plugin>, LoadError> {
+        let draft = draft.clone();
+        self.blocking(move |sandbox| {
+            let cache = sandbox.cache.as_ref();
+            let digest = &draft.inspected.digest;
+            match cache.and_then(|cache| cache.load(sandbox.engine(), digest)) {
+                Some(component) => sandbox.plugin(&draft, &component, None).map(Some),
+                None => Ok(None),
+            }
+        })
+        .await
+    }
+
+    /// Joins the queue of components to compile. The returned future waits there, and compiles. If it
+    /// is dropped, so is the work, as far as a process of its own does it.
+    pub(crate) fn compile(
+        self: &Arc<Self>,
+        draft: Arc<Draft>,
+    ) -> impl Future<Output = Result<Plugin, LoadError>> + Send + use<> {
+        let sandbox = self.clone();
+        let turn = self.queue.join(draft.bytes.len());
+        async move {
+            // Never an error, because the sandbox keeps the queue.
+            let turn = turn.await.ok();
+            // Another file may have the same content, and another process may fill the same cache.
+            if let Some(plugin) = sandbox.cached(&draft).await? {
+                return Ok(plugin);
+            }
+            let began = Instant::now();
+            let code = sandbox.compile_elsewhere(&draft).await?;
+            let compiled = sandbox.blocking(move |sandbox| {
+                // A thread that compiles keeps its turn to the end, even if nobody waits for it any more.
+                let _turn = turn;
+                let code = match code {
+                    Some(code) => code,
+                    None => OwnCode::compile(sandbox.engine(), &draft.bytes).map_err(refused)?,
+                };
+                let component = native::load(sandbox.engine(), &code).map_err(refused)?;
+                if let Some(cache) = &sandbox.cache {
+                    cache.store(&draft.inspected.digest, &code);
+                }
+                sandbox.plugin(&draft, &component, Some(began.elapsed()))
+            });
+            compiled.await
+        }
+    }
+
+    /// Compiles in a process of its own, if there is a program for that and it can be started.
+    async fn compile_elsewhere(&self, draft: &Draft) -> Result<Option<OwnCode>, LoadError> {
+        let Some(compiler) = &self.compiler else {
+            return Ok(None);
+        };
+        match compiler.compile(&self.options, &draft.bytes).await {
+            Ok(compiled) => compiled.map(Some).map_err(LoadError::Compile),
+            Err(error) => {
+                tracing::warn!(%error, "cannot start a process to compile a plugin; compiling in the daemon");
+                Ok(None)
+            }
+        }
+    }
+
+    /// Links the compiled component.
+    fn plugin(
+        self: &Arc<Self>,
+        draft: &Draft,
+        component: &Component,
+        compiled_in: Option<Duration>,
+    ) -> Result<Plugin, LoadError> {
+        let inspected = draft.inspected.clone();
+        let world = self.link(inspected.kind, component).map_err(refused)?;
+        Ok(Plugin::new(self.clone(), inspected, world, compiled_in))
     }
 
     fn link(&self, kind: PluginKind, component: &Component) -> wasmtime::Result<World> {
@@ -69,19 +158,19 @@ impl Sandbox {
         })
     }
 
-    fn compile(&self, digest: &str, bytes: &[u8]) -> Result<Component, LoadError> {
-        let kept = self
-            .cache
-            .as_ref()
-            .and_then(|cache| cache.load(self.engine(), digest));
-        if let Some(component) = kept {
-            return Ok(component);
-        }
-        let component = Component::from_binary(self.engine(), bytes)
-            .map_err(|error| LoadError::Compile(format!("{error:#}")))?;
-        if let Some(cache) = &self.cache {
-            cache.store(digest, &component);
-        }
-        Ok(component)
+    /// Reads files or computes, on a thread that may take long.
+    async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Arc<Self>) -> Result<T, LoadError> + Send + 'static,
+    ) -> Result<T, LoadError> {
+        let sandbox = self.clone();
+        let done = self.handle().spawn_blocking(move || work(&sandbox)).await;
+        done.unwrap_or_else(|error| {
+            Err(LoadError::Compile(format!("the compiler failed: {error}")))
+        })
     }
+}
+
+fn refused(error: wasmtime::Error) -> LoadError {
+    LoadError::Compile(format!("{error:#}"))
 }

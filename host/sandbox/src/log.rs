@@ -1,5 +1,7 @@
 //! A plugin's log output: through the `log` interface, or on stdout and stderr.
 
+mod last_words;
+
 use std::{
     io,
     pin::Pin,
@@ -15,6 +17,7 @@ use wasmtime_wasi::{
     p2::{OutputStream, Pollable, StreamResult},
 };
 
+use self::last_words::LastWords;
 use crate::{CallSite, Limits, wit::portolan::plugin::log::Level};
 
 /// A line without a line break is logged in pieces of this many bytes.
@@ -26,6 +29,8 @@ pub(crate) struct CallLog {
     lines: u32,
     bytes: usize,
     state: Mutex<LogState>,
+    stdout: Arc<Mutex<Stream>>,
+    stderr: Arc<Mutex<Stream>>,
 }
 
 #[derive(Default)]
@@ -33,8 +38,16 @@ struct LogState {
     lines: u32,
     bytes: usize,
     dropped: u64,
-    /// The last output on stderr, usually a panic message.
-    last_words: String,
+}
+
+/// What a plugin has written on stdout or stderr.
+#[derive(Default)]
+struct Stream {
+    /// The part of the current line that is not logged yet.
+    rest: Vec<u8>,
+    /// Whether the line is so long that its beginning is logged already.
+    begun: bool,
+    last_words: LastWords,
 }
 
 impl CallLog {
@@ -44,6 +57,8 @@ impl CallLog {
             lines: limits.log_lines,
             bytes: limits.log_bytes,
             state: Mutex::default(),
+            stdout: Arc::default(),
+            stderr: Arc::default(),
         }
     }
 
@@ -84,27 +99,36 @@ impl CallLog {
         }
     }
 
-    /// The last output of the plugin on stderr.
+    /// The last lines of the plugin on stderr, or on stdout, where TinyGo writes its panics.
     pub(crate) fn last_words(&self) -> Option<String> {
-        let state = self.state.lock();
-        (!state.last_words.is_empty()).then(|| state.last_words.clone())
+        self.end_lines();
+        let words = |stream: &Mutex<Stream>| stream.lock().last_words.text();
+        words(&self.stderr).or_else(|| words(&self.stdout))
     }
 
-    fn stderr_line(&self, line: &str) {
-        let mut state = self.state.lock();
-        // A panic message takes two lines. The hint about backtraces is of no use here.
-        let continues = state.last_words.ends_with(':') && state.last_words.len() < LONGEST_LINE;
-        if continues {
-            state.last_words.push(' ');
-            state.last_words.push_str(line);
-        } else if !line.starts_with("note: ") && !line.is_empty() {
-            state.last_words = line.to_owned();
+    /// Logs what the plugin has written without a line break at the end.
+    fn end_lines(&self) {
+        for stream in [&self.stdout, &self.stderr] {
+            self.log_rest(&mut stream.lock());
+        }
+    }
+
+    /// Logs the current line of a stream, or what is left of it.
+    fn log_rest(&self, stream: &mut Stream) {
+        let rest = std::mem::take(&mut stream.rest);
+        let text = printable(&String::from_utf8_lossy(&rest));
+        if !stream.begun {
+            stream.last_words.add(&text);
+        }
+        if !text.is_empty() {
+            self.write(Level::Info, &text, &[]);
         }
     }
 }
 
 impl Drop for CallLog {
     fn drop(&mut self) {
+        self.end_lines();
         let dropped = self.state.get_mut().dropped;
         if dropped > 0 {
             let CallSite {
@@ -130,50 +154,45 @@ fn printable(text: &str) -> String {
         .collect()
 }
 
+/// The text, or only its first characters if it has more than `most`.
+pub(crate) fn shortened(text: &str, most: usize) -> String {
+    match text.char_indices().nth(most) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
 /// A plugin's stdout or stderr.
 #[derive(Clone)]
 pub(crate) struct Output {
     log: Arc<CallLog>,
-    stderr: bool,
-    line: Arc<Mutex<Vec<u8>>>,
+    stream: Arc<Mutex<Stream>>,
 }
 
 impl Output {
     pub(crate) fn stdout(log: Arc<CallLog>) -> Self {
-        Self {
-            log,
-            stderr: false,
-            line: Arc::default(),
-        }
+        let stream = log.stdout.clone();
+        Self { log, stream }
     }
 
     pub(crate) fn stderr(log: Arc<CallLog>) -> Self {
-        Self {
-            log,
-            stderr: true,
-            line: Arc::default(),
-        }
+        let stream = log.stderr.clone();
+        Self { log, stream }
     }
 
     fn take(&self, bytes: &[u8]) {
-        let mut line = self.line.lock();
+        let mut stream = self.stream.lock();
         for byte in bytes {
-            if *byte == b'\n' || line.len() >= LONGEST_LINE {
-                self.end(&mut line);
+            if *byte == b'\n' {
+                self.log.log_rest(&mut stream);
+                stream.begun = false;
+                continue;
             }
-            if *byte != b'\n' {
-                line.push(*byte);
+            if stream.rest.len() >= LONGEST_LINE {
+                self.log.log_rest(&mut stream);
+                stream.begun = true;
             }
-        }
-    }
-
-    fn end(&self, line: &mut Vec<u8>) {
-        let text = printable(&String::from_utf8_lossy(&std::mem::take(line)));
-        if self.stderr {
-            self.log.stderr_line(&text);
-        }
-        if !text.is_empty() {
-            self.log.write(Level::Info, &text, &[]);
+            stream.rest.push(*byte);
         }
     }
 }
@@ -275,7 +294,56 @@ mod tests {
         let words = log.last_words();
         assert_eq!(
             words.as_deref(),
-            Some("thread '<unnamed>' panicked at src/lib.rs:1:1: lost")
+            Some("warming up | thread '<unnamed>' panicked at src/lib.rs:1:1: lost")
         );
+    }
+
+    #[test]
+    fn last_words_need_no_line_break_and_a_long_line_keeps_its_beginning() {
+        let log = log();
+        let stderr = Output::stderr(log.clone());
+        stderr.take(b"at noon:\nthe bill ");
+        stderr.take("ééé".repeat(10_000).as_bytes());
+        let words = log.last_words().unwrap();
+        assert!(words.starts_with("at noon: the bill ééé"), "{words}");
+        assert!(words.ends_with("é…") && words.len() < 1_100, "{words}");
+
+        stderr.take(b"\nlost");
+        assert!(log.last_words().unwrap().ends_with("é… | lost"));
+    }
+
+    #[test]
+    fn output_without_a_line_break_is_logged_once() {
+        let log = log();
+        Output::stdout(log.clone()).take(b"one\ntwo");
+        assert_eq!(written_and_dropped(&log), (1, 0));
+        log.end_lines();
+        log.end_lines();
+        assert_eq!(written_and_dropped(&log), (2, 0));
+    }
+
+    /// The formats are from the sources of the runtimes: `dump_error` in StarlingMonkey's
+    /// `runtime/engine.cpp`, `componentize_py_dispatch` in componentize-py's `runtime/src/lib.rs`,
+    /// and `_panic` in TinyGo's `src/runtime/panic.go`.
+    #[test]
+    fn the_reason_of_a_crash_is_found_in_every_language() {
+        let javascript = "no such zone\nStack:\n  lines@plugin.js:3:9\n  call@plugin.js:9:1\n\n";
+        let python = "Traceback (most recent call last):\n  File \"/0/app.py\", line 18, in lines\n\
+                      KeyError: 'zone'\n\n\
+                      thread '<unnamed>' (1) panicked at runtime/src/lib.rs:1293:29:\n\
+                      Python function threw an unexpected exception\n";
+        let go = "panic: no such zone\n";
+        type Stream = fn(Arc<CallLog>) -> Output;
+        let cases: [(Stream, &str, &str); 3] = [
+            (Output::stderr, javascript, "no such zone | Stack: lines@"),
+            (Output::stderr, python, " | KeyError: 'zone' | thread"),
+            (Output::stdout, go, "panic: no such zone"),
+        ];
+        for (output, written, reason) in cases {
+            let log = log();
+            output(log.clone()).take(written.as_bytes());
+            let words = log.last_words().unwrap();
+            assert!(words.contains(reason), "{words}");
+        }
     }
 }

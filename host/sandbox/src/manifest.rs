@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{HostGrant, LoadError};
+use crate::{HostGrant, LoadError, inspect::inspect};
 
 /// The custom section with the manifest, in the component or in a core module inside it.
 pub(crate) const SECTION: &str = "portolan:manifest";
@@ -122,6 +122,14 @@ const VERSION: u64 = 1;
 const MAX_BYTES: usize = 256 << 10;
 
 impl Manifest {
+    /// The manifest of a component, after all checks that need no compiling.
+    ///
+    /// # Errors
+    /// Why the component cannot be a plugin.
+    pub fn of(component: &[u8]) -> Result<Self, LoadError> {
+        Ok(inspect(component)?.manifest)
+    }
+
     /// Reads and checks a manifest.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, LoadError> {
         let wrong = |reason: String| LoadError::Manifest(reason);

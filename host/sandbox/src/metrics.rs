@@ -7,7 +7,7 @@ use prometheus::{
     core::Collector,
 };
 
-use crate::SetupError;
+use crate::{CallSite, SetupError};
 
 /// The plugin host's metrics. All labels are names that the operator chose; none comes from a
 /// request.
@@ -80,9 +80,10 @@ impl Metrics {
             breaker: IntGaugeVec::new(
                 Opts::new(
                     "portolan_plugin_breaker_open",
-                    "1 if a plugin is not called for a binding because it failed too often in a row.",
+                    "1 if a function of a plugin is not called for a binding because it failed too often in \
+                     a row.",
                 ),
-                &["plugin", "binding"],
+                &["plugin", "binding", "function"],
             )
             .map_err(failed)?,
             loaded: IntGaugeVec::new(
@@ -139,9 +140,9 @@ impl Metrics {
         self.dns.with_label_values(&[plugin, outcome]).inc();
     }
 
-    pub(crate) fn breaker(&self, plugin: &str, binding: &str, open: bool) {
+    pub(crate) fn breaker(&self, at: &CallSite, open: bool) {
         self.breaker
-            .with_label_values(&[plugin, binding])
+            .with_label_values(&[&*at.plugin, &*at.binding, at.function])
             .set(open.into());
     }
 

@@ -47,8 +47,8 @@ pub struct MigrationPolicy {
 pub enum NoPolicy {
     /// There is no plugin with this name.
     #[error(
-        "there is no plugin `{name}` on this member (migration policies here: {known}); put its .wasm \
-         file into the plugin directory"
+        "there is no plugin `{name}` on this member (migration policies here: {known}); install it with \
+         `portolan plugin install`, or put its .wasm file into the plugin directory"
     )]
     Missing {
         /// The requested name.
@@ -63,6 +63,20 @@ pub enum NoPolicy {
         name: String,
         /// What is wrong with the file.
         reason: String,
+    },
+    /// The plugin is being compiled, and can be used afterwards.
+    #[error("the plugin `{name}` is being compiled ({seconds} s so far); try again soon")]
+    Compiling {
+        /// The requested name.
+        name: String,
+        /// For how long, in seconds.
+        seconds: u64,
+    },
+    /// This member is getting the version that must run. The plugin can be used afterwards.
+    #[error("this member is getting the plugin `{name}` from the others; try again soon")]
+    Awaited {
+        /// The requested name.
+        name: String,
     },
     /// The plugin is of another kind.
     #[error(
@@ -113,14 +127,23 @@ impl Plugins {
                 name,
             }),
             None => {
-                let broken = self.list().into_iter().find(|status| status.name == name);
-                match broken.and_then(|status| status.error) {
-                    Some(reason) => Err(NoPolicy::Broken { name, reason }),
-                    None => Err(NoPolicy::Missing {
+                let mut files = self.list().into_iter();
+                let status = files.find(|status| status.name == name);
+                let (error, compiling_ms) = status
+                    .map(|status| (status.error, status.compiling_ms))
+                    .unwrap_or_default();
+                Err(match (error, compiling_ms) {
+                    (Some(reason), _) => NoPolicy::Broken { name, reason },
+                    (None, Some(ms)) => NoPolicy::Compiling {
+                        name,
+                        seconds: ms / 1_000,
+                    },
+                    (None, None) if self.is_awaited(&name) => NoPolicy::Awaited { name },
+                    (None, None) => NoPolicy::Missing {
                         known: known(),
                         name,
-                    }),
-                }
+                    },
+                })
             }
         }
     }
@@ -130,7 +153,7 @@ impl Plugins {
         let list = self.list().into_iter();
         let names = list
             .filter(|status| status.kind == Some(PluginKind::MigrationPolicy))
-            .filter(|status| status.state != PluginState::Failed)
+            .filter(|status| matches!(status.state, PluginState::Ready | PluginState::Outdated))
             .map(|status| status.name);
         names.collect::<BTreeSet<_>>().into_iter().collect()
     }

@@ -8,10 +8,12 @@ use crate::cache::OwnCode;
 
 /// Loads code that this daemon has compiled itself.
 pub(crate) fn load(engine: &Engine, code: &OwnCode) -> wasmtime::Result<Component> {
-    // SAFETY: `deserialize` requires bytes that `Component::serialize` wrote. `OwnCode` is created
-    // in only one place: from a file in a directory that only this daemon's user can write to. The
-    // file's content matches the digest stored with it, and its name contains the digest of the
-    // component and the compatibility hash of an engine with the same settings. wasmtime also
+    // SAFETY: `deserialize` requires bytes that `Engine::precompile_component` returned. `OwnCode` is
+    // created in only two places. `OwnCode::compile` has just called that function.
+    // `OwnCode::checked` takes back what it wrote, and verifies the digest that goes with it: from a
+    // file in a directory that only this daemon's user can write to, whose name contains the digest of
+    // the component and the compatibility hash of an engine with the same settings; or from the
+    // standard output of a process that this one has started with the same program. wasmtime also
     // checks its version and the engine's settings.
     unsafe { Component::deserialize(engine, code.as_bytes()) }
 }

@@ -47,9 +47,10 @@ pub struct SandboxOptions {
     pub plugin_concurrency: usize,
     /// Per daemon: threads that run plugins. They are separate from the daemon's own threads.
     pub threads: usize,
-    /// Per plugin and binding: the number of failures in a row after which it is no longer called.
+    /// Per binding and function of a plugin: the number of failures in a row after which it is no
+    /// longer called.
     pub breaker_failures: u32,
-    /// Per plugin and binding: the pause before it is called again. Milliseconds.
+    /// Per binding and function of a plugin: the pause before it is called again. Milliseconds.
     pub breaker_ms: u64,
     /// The largest component. Bytes.
     pub component_bytes: usize,

@@ -11,11 +11,12 @@ use std::{
 use tokio::sync::Semaphore;
 
 use crate::{
-    BindingError, Grants, Limits, Manifest, PluginKind, Sandbox,
+    BindingError, CallSite, Grants, LastFailure, Limits, Manifest, PluginKind, Sandbox,
     binding::{self, Binding},
     breaker::{Breakers, Open},
+    failures::Failures,
     guard::Guard,
-    schema::Schema,
+    inspect::Inspected,
     state::State,
     wit::{DnsProviderPre, migration::MigrationPolicyPre},
 };
@@ -28,19 +29,26 @@ pub struct Plugin {
 
 pub(crate) struct Inner {
     pub(crate) sandbox: Arc<Sandbox>,
-    manifest: Manifest,
-    imports: Vec<String>,
-    digest: String,
-    size: usize,
-    schema: Schema,
+    inspected: Arc<Inspected>,
     pub(crate) limits: Limits,
     world: World,
     /// Limits the slots that one plugin can take.
     pub(crate) slots: Arc<Semaphore>,
     pub(crate) breakers: Breakers,
     pub(crate) calls: AtomicU64,
-    pub(crate) failures: AtomicU64,
+    pub(crate) failures: Failures,
     loaded_at: SystemTime,
+    compiled_in: Option<Duration>,
+}
+
+/// Closes the breakers in the metrics. Otherwise, a function that is rarely called would look
+/// suspended long after the plugin was replaced.
+impl Drop for Inner {
+    fn drop(&mut self) {
+        for (at, _) in self.breakers.open(Instant::now()) {
+            self.sandbox.metrics.breaker(&at, false);
+        }
+    }
 }
 
 /// A linked component that is ready to be instantiated, by kind.
@@ -52,31 +60,25 @@ pub(crate) enum World {
 impl Plugin {
     pub(crate) fn new(
         sandbox: Arc<Sandbox>,
-        manifest: Manifest,
-        imports: Vec<String>,
-        digest: String,
-        size: usize,
-        schema: Schema,
+        inspected: Arc<Inspected>,
         world: World,
+        compiled_in: Option<Duration>,
     ) -> Self {
         let options = &sandbox.options;
         let inner = Inner {
-            limits: options.limits(&manifest.limits),
+            limits: options.limits(&inspected.manifest.limits),
             slots: Arc::new(Semaphore::new(options.plugin_concurrency)),
             breakers: Breakers::new(
                 options.breaker_failures,
                 Duration::from_millis(options.breaker_ms),
             ),
             sandbox,
-            manifest,
-            imports,
-            digest,
-            size,
-            schema,
+            inspected,
             world,
             calls: AtomicU64::new(0),
-            failures: AtomicU64::new(0),
+            failures: Failures::default(),
             loaded_at: SystemTime::now(),
+            compiled_in,
         };
         Self {
             inner: Arc::new(inner),
@@ -85,30 +87,27 @@ impl Plugin {
 
     /// The plugin's manifest.
     pub fn manifest(&self) -> &Manifest {
-        &self.inner.manifest
+        &self.inner.inspected.manifest
     }
 
     /// The plugin's kind.
     pub fn kind(&self) -> PluginKind {
-        match self.inner.world {
-            World::DnsProvider(_) => PluginKind::DnsProvider,
-            World::MigrationPolicy(_) => PluginKind::MigrationPolicy,
-        }
+        self.inner.inspected.kind
     }
 
     /// SHA-256 of the component, in hexadecimal.
     pub fn digest(&self) -> &str {
-        &self.inner.digest
+        &self.inner.inspected.digest
     }
 
     /// The component's size in bytes.
     pub fn size(&self) -> usize {
-        self.inner.size
+        self.inner.inspected.size
     }
 
     /// The interfaces that the component imports.
     pub fn imports(&self) -> &[String] {
-        &self.inner.imports
+        &self.inner.inspected.imports
     }
 
     /// The limits of each call.
@@ -121,17 +120,31 @@ impl Plugin {
         self.inner.loaded_at
     }
 
+    /// How long it took to compile the plugin; none if its code was in the cache.
+    pub fn compiled_in(&self) -> Option<Duration> {
+        self.inner.compiled_in
+    }
+
     /// The number of calls, and the number of these that the sandbox had to end.
     pub fn counts(&self) -> (u64, u64) {
         (
             self.inner.calls.load(Ordering::Relaxed),
-            self.inner.failures.load(Ordering::Relaxed),
+            self.inner.failures.count(),
         )
     }
 
-    /// The bindings for which the plugin is not called at the moment.
-    pub(crate) fn open_breakers(&self) -> Vec<(String, Open)> {
+    /// The last failure of each function that has failed since the plugin was loaded.
+    pub(crate) fn last_failures(&self) -> Vec<LastFailure> {
+        self.inner.failures.last()
+    }
+
+    /// The bindings and functions for which the plugin is not called at the moment.
+    pub(crate) fn open_breakers(&self) -> Vec<(CallSite, Open)> {
         self.inner.breakers.open(Instant::now())
+    }
+
+    pub(crate) fn inspected(&self) -> &Inspected {
+        &self.inner.inspected
     }
 
     pub(crate) fn world(&self) -> &World {
@@ -142,7 +155,10 @@ impl Plugin {
     /// settings and credentials must match its manifest.
     pub fn check(&self, grants: &Grants) -> Result<(), BindingError> {
         self.check_kind(PluginKind::DnsProvider)?;
-        self.inner.schema.check(&binding::settings(grants))?;
+        self.inner
+            .inspected
+            .schema
+            .check(&binding::settings(grants))?;
         for ask in &self.manifest().credentials {
             if ask.required && !grants.credentials.contains_key(&ask.name) {
                 return Err(BindingError::MissingCredential {
@@ -156,7 +172,7 @@ impl Plugin {
 
     /// Whether these settings fit the manifest's schema.
     pub(crate) fn check_settings(&self, settings: &serde_json::Value) -> Result<(), BindingError> {
-        self.inner.schema.check(settings)
+        self.inner.inspected.schema.check(settings)
     }
 
     pub(crate) fn check_kind(&self, wanted: PluginKind) -> Result<(), BindingError> {

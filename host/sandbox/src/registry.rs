@@ -1,168 +1,292 @@
 //! Keeps the plugins of a directory up to date.
+//!
+//! A [`Trust`] can say which version runs under a name, whatever the files of the directory have. That
+//! version is then *chosen*: it runs even if no file has it any more. The others are *held*.
 
 mod files;
 mod status;
+mod trust;
+mod watcher;
 
 use std::{
     collections::BTreeMap,
+    io,
     path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
+    sync::{Arc, OnceLock, Weak},
+    time::Instant,
 };
 
-use notify::{RecommendedWatcher, RecursiveMode, Watcher};
 use parking_lot::Mutex;
-use tokio::{sync::Notify, sync::watch, task::AbortHandle};
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
 
-use self::files::{File, Fingerprint, Loaded};
-pub use self::status::{Asks, BreakerStatus, PluginState, PluginStatus};
-use crate::{Plugin, Sandbox, SetupError};
-
-/// Files are read once the directory has not changed for this long, because copying takes a while.
-const SETTLE: Duration = Duration::from_millis(250);
-
-/// The directory is also read this often without a notification, because not every file system
-/// sends them.
-const RESCAN: Duration = Duration::from_secs(15);
+use self::{
+    files::{Compiling, File, Fingerprint, Loaded},
+    watcher::Watcher,
+};
+pub use self::{
+    status::{Asks, BreakerStatus, PluginState, PluginStatus},
+    trust::{Trust, Verdict},
+};
+use crate::{
+    KeyId, LoadError, Package, Plugin, Sandbox, SetupError, Signers,
+    inspect::{Inspected, digest},
+    load::Draft,
+};
 
 /// The plugins of a directory, cheap to clone. The directory is followed while a clone exists.
 #[derive(Clone)]
 pub struct Plugins {
     shared: Arc<Shared>,
-    _follower: Arc<Follower>,
+    /// Follows the directory, if there is one.
+    _follower: Option<Arc<AbortOnDropHandle<()>>>,
 }
 
 struct Shared {
     sandbox: Arc<Sandbox>,
+    dir: Option<PathBuf>,
+    /// By file name. Locked before `chosen`, if both are.
     files: Mutex<BTreeMap<String, File>>,
+    /// The versions that [`Plugins::choose`] has set, by plugin name.
+    chosen: Mutex<BTreeMap<String, Plugin>>,
+    trust: OnceLock<Weak<dyn Trust>>,
+    signers: Signers,
+    /// Who has signed the components that were seen, by digest.
+    signed: Mutex<BTreeMap<String, KeyId>>,
     changes: watch::Sender<u64>,
 }
 
-/// Stops following the directory when dropped.
-struct Follower {
-    task: Option<AbortHandle>,
-    _watcher: Option<RecommendedWatcher>,
-}
-
-impl Drop for Follower {
-    fn drop(&mut self) {
-        if let Some(task) = &self.task {
-            task.abort();
-        }
-    }
+/// The plugin files in a directory: the same that [`Plugins::open`] reads.
+///
+/// # Errors
+/// If the directory cannot be read.
+pub fn plugin_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let names = files::found(dir)?.into_keys();
+    Ok(names.map(|name| dir.join(name)).collect())
 }
 
 impl Plugins {
-    /// Loads every `*.wasm` file in `dir`, then follows the directory: plugins are added, replaced
+    /// Reads every `*.wasm` file in `dir`, then follows the directory: plugins are added, replaced
     /// and removed with their files. Without a directory there are no plugins.
     ///
-    /// Returns when all files have been tried. A broken file is not an error here;
-    /// [`Plugins::list`] shows it with its error.
+    /// Returns when all files have been read. Plugins whose code is in the cache are ready then. The
+    /// others are compiled in the background, which can take minutes. A broken file is not an error
+    /// here; [`Plugins::list`] shows it with its error.
     pub async fn open(sandbox: Arc<Sandbox>, dir: Option<PathBuf>) -> Result<Self, SetupError> {
-        let (changes, _) = watch::channel(0);
+        Self::open_signed(sandbox, dir, Signers::default()).await
+    }
+
+    /// As [`Plugins::open`], with keys that sign components. If they are required, no other component is
+    /// loaded.
+    pub async fn open_signed(
+        sandbox: Arc<Sandbox>,
+        dir: Option<PathBuf>,
+        signers: Signers,
+    ) -> Result<Self, SetupError> {
         let shared = Arc::new(Shared {
             sandbox,
+            dir: dir.clone(),
             files: Mutex::default(),
-            changes,
+            chosen: Mutex::default(),
+            trust: OnceLock::new(),
+            signers,
+            signed: Mutex::default(),
+            changes: watch::Sender::new(0),
         });
-        let follower = match dir {
-            None => Follower {
-                task: None,
-                _watcher: None,
-            },
-            Some(dir) => {
-                // Watch before reading, so that no change is missed.
-                let stirred = Arc::new(Notify::new());
-                let watcher = watch_directory(&dir, stirred.clone());
-                shared
-                    .scan(&dir)
-                    .await
-                    .map_err(|error| SetupError::Directory {
-                        path: dir.display().to_string(),
-                        reason: error.to_string(),
-                    })?;
-                let handle = shared.sandbox.handle().clone();
-                let task = handle
-                    .spawn(shared.clone().follow(dir, stirred))
-                    .abort_handle();
-                Follower {
-                    task: Some(task),
-                    _watcher: watcher,
-                }
-            }
+        let Some(dir) = dir else {
+            return Ok(Self {
+                shared,
+                _follower: None,
+            });
         };
+        // Watch before reading, so that no change is missed.
+        let watcher = Watcher::new(&dir);
+        let scanned = shared.scan(&dir).await;
+        scanned.map_err(|error| SetupError::Directory {
+            path: dir.display().to_string(),
+            reason: error.to_string(),
+        })?;
+        let following = shared.clone().follow(dir, watcher);
+        let follower = AbortOnDropHandle::new(shared.sandbox.handle().spawn(following));
         Ok(Self {
             shared,
-            _follower: Arc::new(follower),
+            _follower: Some(Arc::new(follower)),
         })
     }
 
-    /// The state of every file in the directory, in the order of file names.
+    /// Has `trust` decide from now on. It must outlive the use of the plugins; only the first one counts.
+    pub fn trusted_by(&self, trust: Weak<dyn Trust>) {
+        let _ = self.shared.trust.set(trust);
+    }
+
+    /// The state of every file in the directory, in the order of file names, and of the chosen versions
+    /// that no file has.
     pub fn list(&self) -> Vec<PluginStatus> {
         let files = self.shared.files.lock();
         let holders = files::holders(&files);
-        files
+        let trusted = |name: &str| self.shared.trusted(name);
+        let of_files = files
             .iter()
-            .map(|(name, file)| PluginStatus::of(name, file, &holders))
-            .collect()
+            .map(|(name, file)| PluginStatus::of(name, file, &holders, trusted));
+        let chosen = self.shared.chosen.lock();
+        let others = chosen
+            .values()
+            .filter(|plugin| files::version(&files, plugin.digest()).is_none());
+        let all = of_files.chain(others.map(PluginStatus::without_file));
+        let signed = all.map(|status| {
+            let signer = status.digest.as_ref().and_then(|it| self.signer(it));
+            PluginStatus {
+                signed_by: signer.map(|key| key.to_string()),
+                ..status
+            }
+        });
+        signed.collect()
     }
 
-    /// The current version of a plugin.
+    /// The trusted key that has signed the component with this digest, as far as that is known.
+    pub fn signer(&self, digest: &str) -> Option<KeyId> {
+        self.shared.signed.lock().get(digest).copied()
+    }
+
+    /// The version of a plugin that runs.
     pub fn get(&self, name: &str) -> Option<Plugin> {
+        let trusted = self.shared.trusted(name);
         let files = self.shared.files.lock();
-        let holder = files::holders(&files).get(name).copied()?.to_owned();
-        files
-            .get(&holder)?
-            .loaded
-            .as_ref()
-            .map(|loaded| loaded.plugin.clone())
+        if let Some(digest) = trusted {
+            // After a change of the trusted version, the one before it goes on until that is loaded.
+            let chosen = self.shared.chosen.lock().get(name).cloned();
+            return chosen.or_else(|| files::version(&files, &digest).cloned());
+        }
+        let holder = files::holders(&files).get(name).copied()?;
+        files.get(holder)?.plugin(name).cloned()
     }
 
-    /// A number that increases whenever a plugin is added, replaced or removed.
+    /// Whether a version of this plugin must run that is not loaded yet, and none runs meanwhile.
+    pub fn is_awaited(&self, name: &str) -> bool {
+        self.shared.trusted(name).is_some() && self.get(name).is_none()
+    }
+
+    /// Returns a package whose signature suffices.
+    ///
+    /// # Errors
+    /// [`LoadError::Unsigned`] if it needs another one.
+    pub fn check_signature(&self, package: Package) -> Result<Package, LoadError> {
+        self.shared.check_signature(package)
+    }
+
+    /// Checks and compiles a component, without running it under its name.
+    pub async fn load(&self, package: Package) -> Result<Plugin, LoadError> {
+        let shared = self.shared.clone();
+        let sandbox = &self.shared.sandbox;
+        let loaded = sandbox.load_from(move || Ok(shared.check_signature(package)?.component));
+        loaded.await
+    }
+
+    /// The largest component, in bytes.
+    pub fn component_bytes(&self) -> usize {
+        self.shared.sandbox.options().component_bytes
+    }
+
+    /// The loaded version with this digest, whether it runs or not.
+    pub fn version(&self, digest: &str) -> Option<Plugin> {
+        let files = self.shared.files.lock();
+        let in_file = files::version(&files, digest).cloned();
+        in_file.or_else(|| self.shared.chosen_version(digest))
+    }
+
+    /// The file in the directory that has the component with this digest, loaded or not.
+    pub fn file_of(&self, digest: &str) -> Option<PathBuf> {
+        let files = self.shared.files.lock();
+        let (name, _) = files.iter().find(|(_, file)| file.contains(digest))?;
+        Some(self.shared.dir.as_ref()?.join(name))
+    }
+
+    /// Runs this version under its name, as long as the [`Trust`] names a digest for it.
+    pub fn choose(&self, version: Plugin) {
+        let name = version.manifest().name.clone();
+        let before = self.get(&name);
+        let is_new = before.is_none_or(|before| before.digest() != version.digest());
+        self.shared.chosen.lock().insert(name, version);
+        if is_new {
+            self.shared.announce();
+        }
+    }
+
+    /// Drops the chosen versions of all other plugins.
+    pub fn keep_chosen(&self, is_kept: impl Fn(&str) -> bool) {
+        let mut chosen = self.shared.chosen.lock();
+        let before = chosen.len();
+        chosen.retain(|name, _| is_kept(name));
+        let is_changed = chosen.len() != before;
+        drop(chosen);
+        if is_changed {
+            self.shared.announce();
+        }
+    }
+
+    /// Tells the [`Trust`] that `user`, such as `the provider ali`, begins to use a plugin.
+    ///
+    /// # Errors
+    /// A sentence for the operator. The plugin must not be used then.
+    pub async fn adopt(&self, name: &str, user: String) -> Result<(), String> {
+        let trust = self.shared.trust.get().and_then(Weak::upgrade);
+        let (Some(trust), Some(version)) = (trust, self.get(name)) else {
+            return Ok(());
+        };
+        trust.adopt(version, user).await
+    }
+
+    /// A number that increases whenever a plugin is added, replaced or removed, and when one has been
+    /// compiled.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.shared.changes.subscribe()
     }
 }
 
-/// Watches `dir` for changes. If that is not possible, only the periodic reading finds them.
-fn watch_directory(dir: &Path, stirred: Arc<Notify>) -> Option<RecommendedWatcher> {
-    let heard = move |event: notify::Result<notify::Event>| {
-        if event.is_ok_and(|event| !event.kind.is_access()) {
-            stirred.notify_one();
-        }
-    };
-    let watcher = notify::recommended_watcher(heard).and_then(|mut watcher| {
-        watcher.watch(dir, RecursiveMode::NonRecursive)?;
-        Ok(watcher)
-    });
-    watcher
-        .inspect_err(|error| {
-            tracing::warn!(dir = %dir.display(), %error, every = ?RESCAN, "cannot watch the plugin directory; reading it periodically");
-        })
-        .ok()
-}
-
 impl Shared {
-    async fn follow(self: Arc<Self>, dir: PathBuf, stirred: Arc<Notify>) {
+    /// As [`Plugins::check_signature`]. Remembers who has signed the component.
+    fn check_signature(&self, package: Package) -> Result<Package, LoadError> {
+        if let Some(signer) = self.signers.check(&package)? {
+            let digest = digest(&package.component);
+            self.signed.lock().insert(digest, signer);
+        }
+        Ok(package)
+    }
+
+    /// The digest of the only version that may run under a name, if there is one.
+    fn trusted(&self, name: &str) -> Option<String> {
+        let trust = self.trust.get()?;
+        // Without its owner, the daemon is stopping. No component has an empty digest.
+        let stopping = || Some(String::new());
+        trust
+            .upgrade()
+            .map_or_else(stopping, |trust| trust.digest(name))
+    }
+
+    fn chosen_version(&self, digest: &str) -> Option<Plugin> {
+        let chosen = self.chosen.lock();
+        let mut versions = chosen.values();
+        versions.find(|it| it.digest() == digest).cloned()
+    }
+
+    /// Whoever has to admit a new version of this file; none if nothing would be replaced.
+    fn admits(&self, file: &str) -> Option<Arc<dyn Trust>> {
+        let files = self.files.lock();
+        files.get(file)?.loaded.as_ref()?;
+        self.trust.get()?.upgrade()
+    }
+
+    async fn follow(self: Arc<Self>, dir: PathBuf, watcher: Watcher) {
         loop {
-            if tokio::time::timeout(RESCAN, stirred.notified())
-                .await
-                .is_ok()
-            {
-                // Wait until the directory has not changed for a while.
-                while tokio::time::timeout(SETTLE, stirred.notified())
-                    .await
-                    .is_ok()
-                {}
-            }
+            watcher.due().await;
             if let Err(error) = self.scan(&dir).await {
                 tracing::warn!(dir = %dir.display(), %error, "cannot read the plugin directory; its plugins stay as they are");
             }
         }
     }
 
-    /// Brings the plugins in line with the directory.
-    async fn scan(&self, dir: &Path) -> std::io::Result<()> {
+    /// Brings the plugins in line with the directory. What has to be compiled is left to tasks.
+    async fn scan(self: &Arc<Self>, dir: &Path) -> io::Result<()> {
         let found = files::found(dir)?;
         let mut changed = {
             let mut files = self.files.lock();
@@ -170,16 +294,41 @@ impl Shared {
             files.retain(|name, _| found.contains_key(name));
             files.len() != before
         };
-        for (name, fingerprint) in found {
+        let mut uncompiled = Vec::new();
+        for (name, seen) in found {
             let known = self
                 .files
                 .lock()
                 .get(&name)
-                .is_some_and(|file| file.seen == fingerprint);
-            if !known {
-                self.take_in(dir, name, fingerprint).await;
-                changed = true;
+                .is_some_and(|file| file.seen == seen);
+            if known {
+                continue;
             }
+            changed = true;
+            let path = dir.join(&name);
+            let limit = self.sandbox.options().component_bytes;
+            let shared = self.clone();
+            let read = self.sandbox.check(move || {
+                let package = files::read(&path, limit)?;
+                Ok(shared.check_signature(package)?.component)
+            });
+            let Some(draft) = self.take_in(&name, seen, read.await) else {
+                continue;
+            };
+            let cached = match self.admits(&name) {
+                // It has to be tried, which is left to a task as well.
+                Some(_) => None,
+                None => self.sandbox.cached(&draft).await.transpose(),
+            };
+            match cached {
+                Some(loaded) => self.settle(&name, &draft.inspected, loaded),
+                None => uncompiled.push((name, draft)),
+            }
+        }
+        // The first ones do not have to wait, so let these be small, too.
+        uncompiled.sort_by_key(|(_, draft)| draft.inspected.size);
+        for (name, draft) in uncompiled {
+            self.compile(name, draft);
         }
         if changed {
             self.announce();
@@ -187,69 +336,128 @@ impl Shared {
         Ok(())
     }
 
-    /// Loads a new or changed file. If it is broken, the previous version keeps running.
-    async fn take_in(&self, dir: &Path, name: String, fingerprint: Fingerprint) {
-        let path = dir.join(&name);
-        let running = self
-            .files
-            .lock()
-            .get(&name)
-            .and_then(|file| file.loaded.as_ref().map(|loaded| loaded.plugin.clone()));
-        let limit = self.sandbox.options().component_bytes;
-        let result = match files::read(&path, limit) {
-            Err(error) => Err(error),
-            Ok(bytes)
-                if running
-                    .as_ref()
-                    .is_some_and(|plugin| files::is_same(plugin, &bytes)) =>
-            {
-                Ok(None)
-            }
-            Ok(bytes) => self.sandbox.load(bytes).await.map(Some),
-        };
-
+    /// Records the content of a new or changed file. Returns it if it is neither loaded nor being
+    /// compiled yet. Until it is loaded, or if it is broken, the previous version keeps running.
+    fn take_in(
+        &self,
+        name: &str,
+        seen: Fingerprint,
+        read: Result<Arc<Draft>, LoadError>,
+    ) -> Option<Arc<Draft>> {
         let mut files = self.files.lock();
         let next = files::next_claim(&files);
-        let file = files.entry(name.clone()).or_default();
-        file.seen = fingerprint;
+        let file = files.entry(name.to_owned()).or_default();
+        file.seen = seen;
         file.error = None;
-        match result {
-            Ok(None) => {}
-            Ok(Some(plugin)) => {
+        let draft = match read {
+            Ok(draft) => draft,
+            Err(error) => {
+                file.compiling = None;
+                file.fail(name, error);
+                return None;
+            }
+        };
+        let inspected = draft.inspected.clone();
+        let compiling = file.compiling.as_ref();
+        if compiling.is_some_and(|it| it.inspected.digest == inspected.digest) {
+            return None;
+        }
+        // A new version keeps its claim to the name among files with the same plugin name.
+        let claim = file.claim(&inspected.manifest.name).unwrap_or(next);
+        // This ends the compilation of what the file had before.
+        file.compiling = None;
+        let loaded = file.loaded.as_ref();
+        if loaded.is_some_and(|it| it.plugin.digest() == inspected.digest) {
+            return None;
+        }
+        file.compiling = Some(Compiling {
+            inspected,
+            claim,
+            since: Instant::now(),
+            task: None,
+        });
+        Some(draft)
+    }
+
+    /// Compiles the content of a file in a task, which ends when the file is removed or replaced.
+    fn compile(self: &Arc<Self>, name: String, draft: Arc<Draft>) {
+        let mut files = self.files.lock();
+        let file = files.get_mut(&name);
+        let Some(compiling) = file.and_then(|file| file.compiling.as_mut()) else {
+            return;
+        };
+        let inspected = draft.inspected.clone();
+        let manifest = &inspected.manifest;
+        tracing::info!(
+            plugin = manifest.name,
+            version = manifest.version,
+            file = name,
+            "plugin is being compiled"
+        );
+        let compiled = self.sandbox.compile(draft);
+        // The task must not keep alive what ends it.
+        let shared = Arc::downgrade(self);
+        let task = self.sandbox.handle().spawn(async move {
+            let compiled = match compiled.await {
+                Ok(version) => admitted(&shared, &name, version).await,
+                broken => broken,
+            };
+            if let Some(shared) = shared.upgrade() {
+                shared.settle(&name, &inspected, compiled);
+                shared.announce();
+            }
+        });
+        compiling.task = Some(AbortOnDropHandle::new(task));
+    }
+
+    /// Loads a plugin that has its code now, or records why it has none. Does nothing if the file has
+    /// other content by now.
+    fn settle(&self, name: &str, inspected: &Arc<Inspected>, compiled: Result<Plugin, LoadError>) {
+        let mut files = self.files.lock();
+        let Some(file) = files.get_mut(name) else {
+            return;
+        };
+        let is_this = |it: &mut Compiling| Arc::ptr_eq(&it.inspected, inspected);
+        let Some(Compiling { claim, .. }) = file.compiling.take_if(is_this) else {
+            return;
+        };
+        match compiled {
+            Ok(plugin) => {
+                // Its calls are counted in one place.
+                let plugin = self.chosen_version(plugin.digest()).unwrap_or(plugin);
                 let manifest = plugin.manifest();
                 tracing::info!(
                     plugin = manifest.name,
                     version = manifest.version,
                     file = name,
                     digest = plugin.digest(),
+                    compile_seconds = plugin.compiled_in().map(|time| time.as_secs_f64()),
                     "plugin loaded"
                 );
-                // A new version keeps its claim to the name among files with the same plugin name.
-                let claim = match &file.loaded {
-                    Some(old) if old.plugin.manifest().name == manifest.name => old.claim,
-                    _ => next,
-                };
                 file.loaded = Some(Loaded { plugin, claim });
             }
-            Err(error) => {
-                let still_running = file.loaded.is_some();
-                tracing::warn!(file = name, %error, still_running, "plugin file is broken");
-                file.error = Some(error);
-            }
+            Err(error) => file.fail(name, error),
         }
     }
 
     fn announce(&self) {
         let files = self.files.lock();
-        let running: Vec<&Plugin> = files::holders(&files)
-            .values()
-            .filter_map(|file| files.get(*file)?.loaded.as_ref())
-            .map(|loaded| &loaded.plugin)
-            .collect();
-        let versions = running.iter().map(|plugin| plugin.manifest());
-        self.sandbox
-            .metrics
-            .loaded(versions.map(|m| (m.name.as_str(), m.version.as_str())));
+        let chosen = self.chosen.lock();
+        let is_chosen = |plugin: &&Plugin| chosen.contains_key(&plugin.manifest().name);
+        let others = files::running(&files).filter(|plugin| !is_chosen(plugin));
+        let manifests = others.chain(chosen.values()).map(Plugin::manifest);
+        let versions = manifests.map(|m| (m.name.as_str(), m.version.as_str()));
+        self.sandbox.metrics.loaded(versions);
         self.changes.send_modify(|count| *count += 1);
     }
+}
+
+/// The compiled version of a file, unless it must not replace the one before it.
+async fn admitted(shared: &Weak<Shared>, file: &str, version: Plugin) -> Result<Plugin, LoadError> {
+    let trust = shared.upgrade().and_then(|shared| shared.admits(file));
+    if let Some(trust) = trust {
+        let admitted = trust.admit(version.clone()).await;
+        admitted.map_err(LoadError::NotAdmitted)?;
+    }
+    Ok(version)
 }

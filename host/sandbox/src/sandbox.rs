@@ -1,6 +1,7 @@
 //! The engine and the other resources that plugins share.
 
 use std::{
+    num::NonZeroUsize,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -23,8 +24,9 @@ use wasmtime_wasi::{
 };
 
 use crate::{
-    SandboxOptions, SetupError,
+    Compiler, SandboxOptions, SetupError,
     cache::CodeCache,
+    compiler::Queue,
     guard::{ClientSetup, Lookup, SystemLookup},
     metrics::Metrics,
     state::State,
@@ -53,6 +55,10 @@ pub struct Sandbox {
     /// The imports of a pure component.
     pub(crate) pure: Linker<State>,
     pub(crate) cache: Option<CodeCache>,
+    /// The components that are to be compiled.
+    pub(crate) queue: Arc<Queue>,
+    /// Compiles them in processes of their own; none compiles them in this one.
+    pub(crate) compiler: Option<Compiler>,
     pub(crate) ticker: Ticker,
     /// Always present, until it is dropped.
     runtime: Option<Runtime>,
@@ -68,7 +74,17 @@ impl Sandbox {
         options: SandboxOptions,
         registry: &prometheus::Registry,
     ) -> Result<Arc<Self>, SetupError> {
-        Self::with_lookup(options, registry, Arc::new(SystemLookup))
+        Self::set_up(options, registry, Arc::new(SystemLookup), None)
+    }
+
+    /// Like [`Sandbox::new`], with a program that compiles plugins in processes of their own. A plugin
+    /// that takes much to compile then holds nothing up here, and its memory is given back.
+    pub fn with_compiler(
+        options: SandboxOptions,
+        registry: &prometheus::Registry,
+        compiler: Compiler,
+    ) -> Result<Arc<Self>, SetupError> {
+        Self::set_up(options, registry, Arc::new(SystemLookup), Some(compiler))
     }
 
     /// Like [`Sandbox::new`], with a different resolver for host names.
@@ -76,6 +92,15 @@ impl Sandbox {
         options: SandboxOptions,
         registry: &prometheus::Registry,
         lookup: Arc<dyn Lookup>,
+    ) -> Result<Arc<Self>, SetupError> {
+        Self::set_up(options, registry, lookup, None)
+    }
+
+    fn set_up(
+        options: SandboxOptions,
+        registry: &prometheus::Registry,
+        lookup: Arc<dyn Lookup>,
+        compiler: Option<Compiler>,
     ) -> Result<Arc<Self>, SetupError> {
         options.check()?;
         let engine = engine(&options).map_err(engine_error)?;
@@ -103,6 +128,8 @@ impl Sandbox {
             full,
             pure,
             cache,
+            queue: Queue::new(compile_at_once()),
+            compiler,
             options,
         }))
     }
@@ -131,11 +158,18 @@ impl Drop for Sandbox {
     }
 }
 
+/// How many components are compiled at the same time: half of the machine stays free.
+fn compile_at_once() -> usize {
+    let cores = thread::available_parallelism().map_or(1, NonZeroUsize::get);
+    (cores / 2).max(1)
+}
+
 fn engine_error(error: wasmtime::Error) -> SetupError {
     SetupError::Engine(format!("{error:#}"))
 }
 
-fn engine(options: &SandboxOptions) -> wasmtime::Result<Engine> {
+/// An engine with these options. It runs the code of every engine with the same `memory_bytes`.
+pub(crate) fn engine(options: &SandboxOptions) -> wasmtime::Result<Engine> {
     let slots = u32::try_from(options.concurrency)?;
     let mut pool = PoolingAllocationConfig::default();
     pool.total_component_instances(slots)

@@ -111,6 +111,11 @@ impl State {
             },
         }
     }
+
+    /// The last request that was denied to this call.
+    pub(crate) fn denial(&self) -> Option<String> {
+        self.hooks.budget.denial()
+    }
 }
 
 impl Meter {
@@ -280,6 +285,7 @@ impl credentials::Host for State {
         let guard = &self.hooks.binding.guard;
         guard
             .sign(
+                &self.hooks.budget,
                 &chain.credential,
                 algorithm,
                 &chain.prefix,

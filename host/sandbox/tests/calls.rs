@@ -14,7 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use common::{component, grants, load, manifest, options, sandbox, tell};
+use common::{component, eventually, grants, load, manifest, options, sandbox, tell};
 use portolan_sandbox::{
     CallError, Change, Grants, Outcome, Plugin, ProviderError, RecordKey, RecordSet, Sandbox,
 };
@@ -368,7 +368,7 @@ async fn a_full_sandbox_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_breaker_opens_for_one_binding_and_closes_again() {
+async fn the_breaker_opens_for_one_function_of_a_binding_and_closes_again() {
     let mut options = options();
     (options.breaker_failures, options.breaker_ms) = (2, 400);
     let registry = prometheus::Registry::new();
@@ -396,10 +396,13 @@ async fn the_breaker_opens_for_one_binding_and_closes_again() {
         error.to_string().contains("failed 2 times in a row"),
         "{error}"
     );
-    assert!(
-        gathered(&registry)
-            .contains(r#"portolan_plugin_breaker_open{binding="lab",plugin="shaky"} 1"#)
-    );
+    assert!(gathered(&registry).contains(
+        r#"portolan_plugin_breaker_open{binding="lab",function="lines",plugin="shaky"} 1"#
+    ));
+    bound
+        .zones(None)
+        .await
+        .expect("another function of the plugin");
     tell(&healthy, "hello")
         .await
         .expect("another binding of the plugin");
@@ -409,7 +412,8 @@ async fn the_breaker_opens_for_one_binding_and_closes_again() {
     tell(&bound, "hello").await.expect("closed again");
     let metrics = gathered(&registry);
     for line in [
-        r#"portolan_plugin_breaker_open{binding="lab",plugin="shaky"} 0"#,
+        r#"portolan_plugin_breaker_open{binding="lab",function="lines",plugin="shaky"} 0"#,
+        r#"portolan_plugin_breaker_open{binding="lab",function="zones",plugin="shaky"} 0"#,
         r#"portolan_plugin_calls_total{function="lines",outcome="trap",plugin="shaky"} 2"#,
         r#"portolan_plugin_calls_total{function="lines",outcome="unsupported",plugin="shaky"} 3"#,
         r#"portolan_plugin_calls_total{function="lines",outcome="breaker",plugin="shaky"} 1"#,
@@ -417,6 +421,23 @@ async fn the_breaker_opens_for_one_binding_and_closes_again() {
     ] {
         assert!(metrics.contains(line), "{line}\n{metrics}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plugin_that_is_gone_has_no_open_breaker() {
+    let mut options = options();
+    options.breaker_failures = 1;
+    let registry = prometheus::Registry::new();
+    let sandbox = Sandbox::new(options, &registry).unwrap();
+    let bound = load(&sandbox, "brief").await.dns(grants(json!([])));
+    tell(&bound, "panic").await.unwrap_err();
+    let open = r#"portolan_plugin_breaker_open{binding="lab",function="lines",plugin="brief"} 1"#;
+    assert!(gathered(&registry).contains(open));
+    drop(bound);
+    eventually("the breaker closes", || {
+        (!gathered(&registry).contains(open)).then_some(())
+    })
+    .await;
 }
 
 fn gathered(registry: &prometheus::Registry) -> String {

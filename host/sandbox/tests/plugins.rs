@@ -9,12 +9,20 @@
 
 mod common;
 
-use std::{fs, sync::Arc};
+use std::{
+    fs,
+    path::Path,
+    sync::{Arc, Mutex},
+};
 
 use common::{
-    component, eventually, grants, guest, manifest, options, put, sandbox, tell, with_manifest,
+    component, eventually, grants, guest, manifest, opened, options, put, sandbox, tell,
+    with_manifest,
 };
-use portolan_sandbox::{LoadError, PluginState, PluginStatus, Plugins, Sandbox};
+use portolan_sandbox::{
+    Compiler, LoadError, Plugin, PluginState, PluginStatus, Plugins, Sandbox, SecretKey, Signers,
+    Trust, Verdict,
+};
 use serde_json::json;
 
 async fn refused(sandbox: &Arc<Sandbox>, bytes: Vec<u8>) -> LoadError {
@@ -177,7 +185,7 @@ async fn a_directory_is_followed() {
     put(dir, "notes.txt", b"no plugin");
     let registry = prometheus::Registry::new();
     let sandbox = Sandbox::new(options(), &registry).unwrap();
-    let plugins = Plugins::open(sandbox, Some(dir.to_owned())).await.unwrap();
+    let plugins = opened(sandbox, dir).await;
     let mut changes = plugins.changes();
 
     // Given: one good file, and a broken one that does not affect it.
@@ -285,6 +293,248 @@ async fn a_directory_is_followed() {
         "{metrics}"
     );
     assert!(!metrics.contains("beta"), "{metrics}");
+}
+
+/// The test plugin in this version.
+fn version(name: &str, version: &str) -> Vec<u8> {
+    let mut manifest = manifest(name);
+    manifest["version"] = json!(version);
+    component(&manifest)
+}
+
+/// A sandbox that takes what the cache has, and has everything else compiled by this shell script.
+fn compiled_by(script: &str) -> Arc<Sandbox> {
+    let compiler = Compiler::new("/bin/sh", &["-c", script]);
+    Sandbox::with_compiler(options(), &prometheus::Registry::new(), compiler).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plugin_that_takes_for_ever_to_compile_holds_nothing_up() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    // Given: a plugin whose code is in the cache, and one that the compiler never finishes.
+    let quick = version("quick", "1.0.0");
+    sandbox(options()).load(quick.clone()).await.unwrap();
+    put(dir, "quick.wasm", &quick);
+    put(dir, "endless.wasm", &version("endless", "1.0.0"));
+    let sandbox = compiled_by("exec sleep 1000");
+    let plugins = Plugins::open(sandbox, Some(dir.to_owned())).await.unwrap();
+
+    // Then: the first one runs, and the other one is known by its manifest.
+    assert!(plugins.get("quick").is_some());
+    assert!(plugins.get("endless").is_none());
+    let shown = serde_json::to_value(status(&plugins, "endless.wasm")).unwrap();
+    assert_eq!(shown["state"], "compiling");
+    assert_eq!(shown["name"], "endless");
+    assert_eq!(shown["version"], "1.0.0");
+    assert_eq!(shown["kind"], "dns-provider");
+    assert_eq!(shown["digest"].as_str().unwrap().len(), 64);
+    assert_eq!(shown["asks"]["hosts"], json!(["api.example.com"]));
+    assert!(shown["compiling_ms"].is_u64() && shown["error"].is_null());
+    let refused = plugins.policy("endless", "shop/orders").err().unwrap();
+    assert!(
+        refused.to_string().contains("`endless` is being compiled"),
+        "{refused}"
+    );
+
+    // The old version serves while a new one is compiled.
+    put(dir, "quick.wasm", &version("quick", "2.0.0"));
+    let replaced = eventually("quick 2 is being compiled", || {
+        status(&plugins, "quick.wasm").filter(|status| status.compiling_ms.is_some())
+    })
+    .await;
+    assert_eq!(replaced.state, PluginState::Ready);
+    assert_eq!(replaced.version.as_deref(), Some("1.0.0"));
+    let bound = plugins.get("quick").unwrap().dns(grants(json!([])));
+    assert_eq!(tell(&bound, "hello you").await.unwrap().1, "you");
+
+    // What is no longer there is not compiled any more.
+    put(dir, "quick.wasm", &quick);
+    eventually("quick 1 is back", || {
+        status(&plugins, "quick.wasm").filter(|status| status.compiling_ms.is_none())
+    })
+    .await;
+    fs::remove_file(dir.join("endless.wasm")).unwrap();
+    eventually("endless goes", || {
+        status(&plugins, "endless.wasm").is_none().then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_compiler_that_crashes_ends_one_plugin_and_one_that_is_missing_none() {
+    let crash = compiled_by("echo no such register >&2; kill -SEGV $$");
+    let error = refused(&crash, version("crash", "1.0.0")).await.to_string();
+    assert!(
+        error.starts_with("it cannot be compiled: the compiler crashed (signal: 11"),
+        "{error}"
+    );
+    assert!(error.ends_with("no such register"), "{error}");
+
+    let mut options = options();
+    options.cache_dir = None;
+    let missing = Compiler::new("/nowhere/compiler", &[]);
+    let sandbox = Sandbox::with_compiler(options, &prometheus::Registry::new(), missing).unwrap();
+    let plugin = sandbox.load(version("here", "1.0.0")).await.unwrap();
+    assert!(plugin.compiled_in().is_some());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_changes_all_the_time_holds_up_no_other() {
+    let dir = tempfile::tempdir().unwrap();
+    let busy = dir.path().join("busy.wasm");
+    let calm = version("calm", "1.0.0");
+    let sandbox = sandbox(options());
+    sandbox.load(calm.clone()).await.unwrap();
+    let plugins = opened(sandbox, dir.path()).await;
+    let writing = tokio::spawn(async move {
+        for count in 0_u64.. {
+            fs::write(&busy, count.to_string()).unwrap();
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+    });
+    put(dir.path(), "calm.wasm", &calm);
+    eventually("calm appears", || plugins.get("calm")).await;
+    assert!(!writing.is_finished());
+    writing.abort();
+}
+
+/// Trusts the version that is used first. Without one, it admits no new version.
+#[derive(Default)]
+struct FirstUse(Mutex<Option<String>>);
+
+impl Trust for FirstUse {
+    fn digest(&self, _name: &str) -> Option<String> {
+        self.0.lock().unwrap().clone()
+    }
+
+    fn adopt(&self, version: Plugin, _user: String) -> Verdict<'_> {
+        *self.0.lock().unwrap() = Some(version.digest().to_owned());
+        Box::pin(async { Ok(()) })
+    }
+
+    fn admit(&self, _version: Plugin) -> Verdict<'_> {
+        let admitted = match *self.0.lock().unwrap() {
+            Some(_) => Ok(()),
+            None => Err("the provider ali".to_owned()),
+        };
+        Box::pin(async move { admitted })
+    }
+}
+
+/// The plugins of a directory, with somebody who decides on them.
+async fn governed(dir: &Path) -> (Plugins, Arc<FirstUse>) {
+    let plugins = opened(sandbox(options()), dir).await;
+    let trust = Arc::new(FirstUse::default());
+    let weak = Arc::downgrade(&trust);
+    plugins.trusted_by(weak);
+    (plugins, trust)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trusted_version_runs_whatever_the_files_have() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    put(dir, "b.wasm", &version("beta", "1.0.0"));
+    let (plugins, trust) = governed(dir).await;
+    let first = plugins.get("beta").unwrap();
+    let user = "the provider ali".to_owned();
+    plugins.adopt("beta", user).await.unwrap();
+    plugins.choose(first.clone());
+
+    // Its file has another version, and so has a file that comes first.
+    let second = version("beta", "2.0.0");
+    for file in ["b.wasm", "a.wasm"] {
+        put(dir, file, &second);
+        let held = eventually("it is held", || {
+            status(&plugins, file).filter(|status| status.state == PluginState::Held)
+        })
+        .await;
+        assert_eq!(held.version.as_deref(), Some("2.0.0"));
+    }
+    let runs = |version: &str| {
+        let running = plugins.get("beta");
+        running.is_some_and(|plugin| plugin.manifest().version == version)
+    };
+    assert!(runs("1.0.0"));
+    let without_file = status(&plugins, "").unwrap();
+    assert_eq!(without_file.state, PluginState::Ready);
+    assert_eq!(without_file.digest.as_deref(), Some(first.digest()));
+
+    // Another one is trusted. The one before it goes on until that is chosen.
+    let digest = status(&plugins, "a.wasm").unwrap().digest.unwrap();
+    *trust.0.lock().unwrap() = Some(digest.clone());
+    assert!(runs("1.0.0"));
+    plugins.choose(plugins.version(&digest).unwrap());
+    assert!(runs("2.0.0"));
+    assert!(status(&plugins, "").is_none());
+    assert_eq!(
+        status(&plugins, "b.wasm").unwrap().state,
+        PluginState::Ready
+    );
+
+    // Without its owner, nothing decides that a file may run.
+    plugins.keep_chosen(|_| false);
+    fs::remove_file(dir.join("a.wasm")).unwrap();
+    fs::remove_file(dir.join("b.wasm")).unwrap();
+    put(dir, "c.wasm", &version("beta", "3.0.0"));
+    drop(trust);
+    eventually("c.wasm is held", || {
+        status(&plugins, "c.wasm").filter(|status| status.state == PluginState::Held)
+    })
+    .await;
+    assert!(plugins.get("beta").is_none() && plugins.is_awaited("beta"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_version_that_would_break_something_leaves_the_one_before_it() {
+    let dir = tempfile::tempdir().unwrap();
+    put(dir.path(), "a.wasm", &version("alpha", "1.0.0"));
+    let (plugins, _trust) = governed(dir.path()).await;
+    put(dir.path(), "a.wasm", &version("alpha", "2.0.0"));
+    let outdated = eventually("alpha 2 is refused", || {
+        status(&plugins, "a.wasm").filter(|status| status.state == PluginState::Outdated)
+    })
+    .await;
+    let error = outdated.error.unwrap();
+    assert!(error.ends_with("would break the provider ali"), "{error}");
+    assert_eq!(plugins.get("alpha").unwrap().manifest().version, "1.0.0");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_runs_once_its_signature_is_there() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let secret = SecretKey::parse(&SecretKey::generate().unwrap()).unwrap();
+    let signers = Signers {
+        keys: vec![secret.public()],
+        are_required: true,
+    };
+    let first = version("gamma", "1.0.0");
+    put(dir, "c.wasm", &first);
+    let sandbox = sandbox(options());
+    let plugins = Plugins::open_signed(sandbox, Some(dir.to_owned()), signers)
+        .await
+        .unwrap();
+    let refused = status(&plugins, "c.wasm").unwrap();
+    assert_eq!(refused.state, PluginState::Failed);
+    let error = refused.error.unwrap();
+    assert!(error.starts_with("it has no signature"), "{error}");
+
+    let signature = secret.sign(&first, "gamma 1.0.0");
+    put(dir, "c.wasm.minisig", signature.as_bytes());
+    eventually("gamma 1 runs", || plugins.get("gamma")).await;
+    assert!(status(&plugins, "c.wasm").unwrap().signed_by.is_some());
+
+    // That signature is worth nothing for another version.
+    put(dir, "c.wasm", &version("gamma", "2.0.0"));
+    let outdated = eventually("gamma 2 is refused", || {
+        status(&plugins, "c.wasm").filter(|status| status.state == PluginState::Outdated)
+    })
+    .await;
+    let error = outdated.error.unwrap();
+    assert!(error.starts_with("it is not what the key"), "{error}");
+    assert_eq!(plugins.get("gamma").unwrap().manifest().version, "1.0.0");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -16,11 +16,11 @@ use std::{
 };
 
 use common::{
-    component, grants, guest_policy, manifest, options, put, sandbox, shipped, with_manifest,
+    component, grants, guest_policy, manifest, opened, options, put, sandbox, shipped,
+    with_manifest,
 };
 use portolan_sandbox::{
-    CallError, LoadError, MigrationPolicy, PluginKind, Plugins, PolicyError, Sandbox,
-    SandboxOptions,
+    CallError, LoadError, MigrationPolicy, PluginKind, PolicyError, Sandbox, SandboxOptions,
     migration::{
         Budget, Limits, Metric, NoPolicy, Node, Role, Shard, SlotRange, SlotStatistics, Snapshot,
         Trigger,
@@ -412,9 +412,7 @@ async fn a_plugin_serves_as_what_it_is_alone() {
     put(dir.path(), "drain.wasm", &shipped("drain"));
     put(dir.path(), "dns.wasm", &component(&manifest("dns")));
     fs::write(dir.path().join("torn.wasm"), b"nonsense").unwrap();
-    let plugins = Plugins::open(sandbox(options()), Some(dir.path().to_owned()))
-        .await
-        .unwrap();
+    let plugins = opened(sandbox(options()), dir.path()).await;
 
     let shown = serde_json::to_value(plugins.list()).unwrap();
     let kinds: Vec<_> = shown

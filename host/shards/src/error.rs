@@ -34,6 +34,9 @@ pub enum ShardsError {
         /// The node's error.
         error: NodeError,
     },
+    /// It may work later without any change.
+    #[error("{0}")]
+    Unavailable(String),
     /// A policy failed.
     #[error("{0}")]
     Policy(String),

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use portolan_sandbox::Plugins;
-use portolan_sandbox::migration::{Budget, Plan, Snapshot};
+use portolan_sandbox::migration::{Budget, NoPolicy, Plan, Snapshot};
 use serde_json::Value;
 
 /// Why a policy returned no plan, as a sentence for the user.
@@ -10,10 +10,22 @@ use serde_json::Value;
 pub enum PolicyFailure {
     /// No policy with this name is installed.
     Missing(String),
+    /// The policy is being compiled or fetched, and can be used afterwards.
+    Compiling(String),
     /// The settings are wrong.
     Settings(String),
     /// The policy failed.
     Failed(String),
+}
+
+impl From<NoPolicy> for PolicyFailure {
+    fn from(error: NoPolicy) -> Self {
+        let text = error.to_string();
+        match error {
+            NoPolicy::Compiling { .. } | NoPolicy::Awaited { .. } => Self::Compiling(text),
+            _ => Self::Missing(text),
+        }
+    }
 }
 
 /// The installed policies.
@@ -36,6 +48,12 @@ pub trait Policies: Send + Sync {
         settings: &Value,
         budget: Budget,
     ) -> Result<Plan, PolicyFailure>;
+
+    /// Called before a policy is stored for automatic balancing of the cluster `binding`. From then on, the
+    /// group may run no other version of it than the one that was validated.
+    async fn adopt(&self, _policy: &str, _binding: &str) -> Result<(), PolicyFailure> {
+        Ok(())
+    }
 }
 
 #[async_trait]
@@ -46,9 +64,7 @@ impl Policies for Plugins {
         binding: &str,
         settings: &Value,
     ) -> Result<(), PolicyFailure> {
-        let policy = self
-            .policy(policy, binding)
-            .map_err(|error| PolicyFailure::Missing(error.to_string()))?;
+        let policy = self.policy(policy, binding)?;
         let valid = policy.validate(settings).await;
         valid.map_err(|error| PolicyFailure::Settings(error.to_string()))
     }
@@ -61,11 +77,15 @@ impl Policies for Plugins {
         settings: &Value,
         budget: Budget,
     ) -> Result<Plan, PolicyFailure> {
-        let policy = self
-            .policy(policy, binding)
-            .map_err(|error| PolicyFailure::Missing(error.to_string()))?;
+        let policy = self.policy(policy, binding)?;
         let plan = policy.plan(snapshot, settings, budget).await;
         plan.map_err(|error| PolicyFailure::Failed(error.to_string()))
+    }
+
+    async fn adopt(&self, policy: &str, binding: &str) -> Result<(), PolicyFailure> {
+        let user = format!("the cluster {binding}");
+        let adopted = Plugins::adopt(self, policy, user).await;
+        adopted.map_err(PolicyFailure::Failed)
     }
 }
 

@@ -12,6 +12,7 @@ mod plans;
 mod push;
 mod settings;
 mod status;
+mod trial;
 
 pub use clusters::{NewCluster, NewNodes};
 pub use migrations::JobAction;

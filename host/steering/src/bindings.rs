@@ -2,6 +2,7 @@
 
 mod credentials;
 mod served;
+mod trial;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -277,6 +278,7 @@ impl Steering {
         for zone in old.into_iter().filter(|zone| !binding.zones.contains(zone)) {
             txn = self.let_go(txn, name, zone, force).await?;
         }
+        self.providers.adopt(&binding.plugin, name).await?;
         let revision = self.store.commit(txn).await?;
         tracing::info!(binding = %name, plugin = %binding.plugin, "provider binding set");
         let created = created.unwrap_or(revision);

@@ -27,6 +27,20 @@ pub enum SteeringError {
     /// It may work later without any change.
     #[error("{0}")]
     Unavailable(String),
+    /// The provider's plugin is being compiled. It works afterwards, without any change.
+    #[error("the plugin {plugin} is being compiled ({seconds} s so far); try again soon")]
+    Compiling {
+        /// The plugin's name.
+        plugin: String,
+        /// For how long, in seconds.
+        seconds: u64,
+    },
+    /// This member is getting the provider's plugin. It works afterwards, without any change.
+    #[error("this member is getting the plugin {plugin} from the others; try again soon")]
+    Awaited {
+        /// The plugin's name.
+        plugin: String,
+    },
     /// A call of a provider failed.
     #[error("provider {binding}, {call}: {error}")]
     Provider {
@@ -108,7 +122,9 @@ impl SteeringError {
             Self::NotFound(_) => ErrorKind::NotFound,
             Self::Conflict(_) => ErrorKind::Conflict,
             Self::Precondition(_) => ErrorKind::Precondition,
-            Self::Unavailable(_) => ErrorKind::Unavailable,
+            Self::Unavailable(_) | Self::Compiling { .. } | Self::Awaited { .. } => {
+                ErrorKind::Unavailable
+            }
             Self::Provider { error, .. } => match error {
                 ProviderError::Throttled { .. }
                 | ProviderError::Transient(_)
@@ -158,9 +174,10 @@ impl LostRace for SteeringError {
 
 impl From<ConnectError> for SteeringError {
     fn from(error: ConnectError) -> Self {
-        Self::Invalid {
-            at: error.at,
-            message: error.message,
+        match error {
+            ConnectError::Refused { at, message } => Self::Invalid { at, message },
+            ConnectError::Compiling { plugin, seconds } => Self::Compiling { plugin, seconds },
+            ConnectError::Awaited { plugin } => Self::Awaited { plugin },
         }
     }
 }

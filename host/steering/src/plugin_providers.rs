@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use portolan_dns::{
-    Account, Caps, Change, ConnectError, DnsProvider, DomainName, Features, Line, LineCode,
-    Outcome, PerItem, ProviderError, Providers, RecordData, RecordKey, RecordPage, RecordSet,
-    RecordType, RecordValue, SetId, Zone, ZoneName, ZonePage,
+    Account, BindingName, Caps, Change, ConnectError, DnsProvider, DomainName, Features, Line,
+    LineCode, Outcome, PerItem, ProviderError, Providers, RecordData, RecordKey, RecordPage,
+    RecordSet, RecordType, RecordValue, SetId, Zone, ZoneName, ZonePage,
 };
 use portolan_sandbox::{
-    self as sandbox, BindingError, CallError, DnsPlugin, Grants, HostGrant, Plugins,
+    self as sandbox, BindingError, CallError, DnsPlugin, Grants, HostGrant, Plugin, PluginState,
+    PluginStatus, Plugins,
 };
 use serde_json::Value;
 use tokio::sync::watch;
@@ -18,63 +19,76 @@ use tokio::sync::watch;
 /// Provides the installed plugins as DNS providers.
 pub struct PluginProviders(pub Plugins);
 
+#[async_trait]
 impl Providers for PluginProviders {
     fn connect(&self, account: Account) -> Result<Arc<dyn DnsProvider>, ConnectError> {
-        let Account {
-            binding,
-            plugin: name,
-            settings,
-            credentials,
-            hosts,
-            calls_per_second,
-        } = account;
-        let plugin = self
-            .0
-            .get(&name)
-            .ok_or_else(|| refuse("plugin".to_owned(), missing(&self.0, &name)))?;
-        let declared: Vec<&str> = plugin
-            .manifest()
-            .credentials
-            .iter()
-            .map(|ask| ask.name.as_str())
-            .collect();
-        if let Some(unknown) = credentials
-            .keys()
-            .find(|given| !declared.contains(&given.as_str()))
-        {
-            let known = match declared.as_slice() {
-                [] => "it uses none".to_owned(),
-                names => format!("it uses {}", names.join(", ")),
-            };
-            return Err(refuse(
-                format!("credentials.{unknown}"),
-                format!("the plugin {name} uses no credential of this name; {known}"),
-            ));
-        }
-        let grants = Arc::new(Grants {
-            binding: binding.to_string(),
-            hosts: granted(hosts)?,
-            credentials,
-            settings,
-            requests_per_second: calls_per_second,
-        });
-        plugin.check(&grants).map_err(|error| match error {
-            BindingError::Settings { path, reason } => {
-                refuse(format!("settings{}", path.trim().replace('/', ".")), reason)
-            }
-            BindingError::MissingCredential { name, description } => refuse(
-                format!("credentials.{name}"),
-                format!("is missing ({description})"),
-            ),
-        })?;
-        Ok(Arc::new(PluginProvider {
-            plugin: plugin.dns(grants),
-        }))
+        let name = &account.plugin;
+        let plugin = self.0.get(name).ok_or_else(|| missing(&self.0, name))?;
+        connect_to(&plugin, account)
+    }
+
+    async fn adopt(&self, plugin: &str, binding: &BindingName) -> Result<(), ConnectError> {
+        let adopted = self.0.adopt(plugin, format!("the provider {binding}"));
+        let refused = |reason| refuse("plugin".to_owned(), reason);
+        adopted.await.map_err(refused)
     }
 
     fn changes(&self) -> watch::Receiver<u64> {
         self.0.changes()
     }
+}
+
+/// Connects an account to this version of its plugin, whether or not that is the one that runs.
+pub(crate) fn connect_to(
+    plugin: &Plugin,
+    account: Account,
+) -> Result<Arc<dyn DnsProvider>, ConnectError> {
+    let Account {
+        binding,
+        plugin: name,
+        settings,
+        credentials,
+        hosts,
+        calls_per_second,
+    } = account;
+    let declared: Vec<&str> = plugin
+        .manifest()
+        .credentials
+        .iter()
+        .map(|ask| ask.name.as_str())
+        .collect();
+    if let Some(unknown) = credentials
+        .keys()
+        .find(|given| !declared.contains(&given.as_str()))
+    {
+        let known = match declared.as_slice() {
+            [] => "it uses none".to_owned(),
+            names => format!("it uses {}", names.join(", ")),
+        };
+        return Err(refuse(
+            format!("credentials.{unknown}"),
+            format!("the plugin {name} uses no credential of this name; {known}"),
+        ));
+    }
+    let grants = Arc::new(Grants {
+        binding: binding.to_string(),
+        hosts: granted(hosts)?,
+        credentials,
+        settings,
+        requests_per_second: calls_per_second,
+    });
+    plugin.check(&grants).map_err(|error| match error {
+        BindingError::Settings { path, reason } => {
+            refuse(format!("settings{}", path.trim().replace('/', ".")), reason)
+        }
+        BindingError::MissingCredential { name, description } => refuse(
+            format!("credentials.{name}"),
+            format!("is missing ({description})"),
+        ),
+    })?;
+    Ok(Arc::new(PluginProvider {
+        plugin: plugin.dns(grants),
+    }))
 }
 
 /// Converts hosts to the sandbox's type.
@@ -87,12 +101,30 @@ fn granted(hosts: Vec<Value>) -> Result<Vec<HostGrant>, ConnectError> {
 }
 
 fn refuse(at: String, message: String) -> ConnectError {
-    ConnectError { at, message }
+    ConnectError::Refused { at, message }
 }
 
-fn missing(plugins: &Plugins, name: &str) -> String {
+/// Why there is no plugin with this name.
+fn missing(plugins: &Plugins, name: &str) -> ConnectError {
     let known = plugins.list();
-    match known.iter().find(|status| status.name == name) {
+    let status = known.iter().find(|status| status.name == name);
+    if let Some(PluginStatus {
+        state: PluginState::Compiling,
+        compiling_ms,
+        ..
+    }) = status
+    {
+        return ConnectError::Compiling {
+            plugin: name.to_owned(),
+            seconds: compiling_ms.unwrap_or_default() / 1_000,
+        };
+    }
+    if plugins.is_awaited(name) {
+        return ConnectError::Awaited {
+            plugin: name.to_owned(),
+        };
+    }
+    let reason = match status {
         Some(status) => format!(
             "the plugin {name} does not run: {}",
             status.error.as_deref().unwrap_or("it is being loaded")
@@ -100,8 +132,8 @@ fn missing(plugins: &Plugins, name: &str) -> String {
         None => {
             let names: Vec<&str> = known.iter().map(|status| status.name.as_str()).collect();
             format!(
-                "there is no plugin {name} on this member (there is: {}); put its .wasm file into \
-                 the plugin directory",
+                "there is no plugin {name} on this member (there is: {}); install it with `portolan \
+                 plugin install`, or put its .wasm file into the plugin directory",
                 if names.is_empty() {
                     "none".to_owned()
                 } else {
@@ -109,7 +141,8 @@ fn missing(plugins: &Plugins, name: &str) -> String {
                 }
             )
         }
-    }
+    };
+    refuse("plugin".to_owned(), reason)
 }
 
 /// The plugin of one binding.

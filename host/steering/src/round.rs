@@ -89,6 +89,17 @@ impl Steering {
                 memory.status.error = Some(postponed.reason);
                 postponed.until.saturating_duration_since(Instant::now())
             }
+            // Work in progress, not a failure. The next round starts when the plugin is ready.
+            Err(Ended::Failed(SteeringError::Compiling { plugin, .. })) => {
+                memory.status.state = ZoneState::Unknown;
+                memory.status.error = Some(format!("the plugin {plugin} is being compiled"));
+                interval
+            }
+            Err(Ended::Failed(error @ SteeringError::Awaited { .. })) => {
+                memory.status.state = ZoneState::Unknown;
+                memory.status.error = Some(error.to_string());
+                interval
+            }
             Err(Ended::Failed(error)) => {
                 if memory.status.error.as_deref() != Some(&error.to_string()) {
                     tracing::warn!(%zone, %error, "zone could not be reconciled");
@@ -225,7 +236,7 @@ impl Steering {
             .retain(|action| !moved.contains(&action.key.name));
         let asked: Vec<RecordKey> = sorted.due.iter().map(|it| it.key.clone()).collect();
         let carried = self
-            .carry_out(zone, &survey, sorted.due.clone(), memory.one_by_one, term)
+            .carry_out(zone, &survey, sorted.due, memory.one_by_one, term)
             .await;
         let mut left = self.take_in(zone, &survey, &carried.results, memory, moved);
         self.write_outcome(zone, &survey, &mut books, &carried.results)

@@ -13,7 +13,7 @@ const NAMED: usize = 100;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ZoneState {
-    /// Not compared yet.
+    /// Not compared yet, or not now, because the provider's plugin is being compiled.
     #[default]
     Unknown,
     /// It has the desired record sets, except those that are refused.

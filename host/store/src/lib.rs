@@ -6,8 +6,8 @@
 //! - the *checkpoint* (`checkpoint`): a copy of the state on disk, written in the background;
 //! - the *snapshot* (`snapshot`): the state as it is sent to a member that lags.
 //!
-//! `types` has what all of Portolan reads and writes, [`raft`] what the entries consist of. Only
-//! `portolan-consensus` imports this crate. The others get what they need from there.
+//! `types` has what all of Portolan reads and writes, `objects` reads documents strictly, and [`raft`] has what the
+//! entries consist of. Only `portolan-consensus` imports this crate. The others get what they need from there.
 
 #![forbid(unsafe_code)]
 
@@ -15,6 +15,7 @@ mod checkpoint;
 mod identity;
 pub mod machine;
 mod member_node;
+mod objects;
 pub mod raft;
 mod snapshot;
 mod state;
@@ -26,6 +27,7 @@ mod watch;
 pub use checkpoint::{Checkpoint, CheckpointError, CheckpointMetrics, Checkpointer};
 pub use identity::{ClusterId, Incarnation, Run};
 pub use member_node::MemberNode;
+pub use objects::{Objects, object};
 pub use snapshot::{Assembler, Disassembler, Image, Piece, Snapshot};
 pub use state::State;
 pub use state_machine::StateMachine;

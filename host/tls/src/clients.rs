@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
-use rustls::server::{ResolvesServerCert, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
 
 use crate::members::trust;
 use crate::{TlsError, provider};
@@ -34,5 +34,45 @@ pub fn for_clients(
     };
     let mut config = builder.with_cert_resolver(resolver);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    if !client_ca.is_empty() {
+        // A resumed session presents no certificate, so one that has expired since would be accepted.
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+    }
     Ok(config)
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::HandshakeKind;
+    use rustls::pki_types::ServerName;
+    use rustls::sign::SingleCertAndKey;
+
+    use super::*;
+    use crate::testing::shake;
+    use crate::{ANY_MEMBER, Authority, Fingerprint, Identity, pinned};
+
+    #[test]
+    fn a_certificate_of_a_client_is_checked_for_every_connection() {
+        let clients = Authority::found("clients").unwrap();
+        let own = Identity::self_signed("server", &[]).unwrap();
+        for (client_ca, second) in [
+            (vec![], HandshakeKind::Resumed),
+            (vec![clients.certificate().clone()], HandshakeKind::Full),
+        ] {
+            let resolver = SingleCertAndKey::from(own.certified().unwrap());
+            let server = Arc::new(for_clients(Arc::new(resolver), &client_ca).unwrap());
+            let mut client = pinned(Fingerprint::of(own.certificate())).unwrap();
+            let identity = clients.issue("ops.example", &[]).unwrap();
+            let presented = SingleCertAndKey::from(identity.certified().unwrap());
+            client.client_auth_cert_resolver = Arc::new(presented);
+            let client = Arc::new(client);
+            let connect = || {
+                let name = ServerName::try_from(ANY_MEMBER).unwrap();
+                shake(Arc::clone(&client), name, Arc::clone(&server)).unwrap()
+            };
+            assert_eq!(connect().handshake_kind(), Some(HandshakeKind::Full));
+            assert_eq!(connect().handshake_kind(), Some(second));
+        }
+    }
 }

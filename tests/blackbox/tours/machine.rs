@@ -7,7 +7,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-use portolan_tests::{Network, binary, built_plugins};
+use portolan_tests::{Network, binary, built_plugins, compiled_plugins};
 use tempfile::TempDir;
 
 /// The repository.
@@ -92,10 +92,7 @@ impl Machine {
             .args(["bash", "--noprofile", "--norc"])
             .env("PATH", format!("{}:{path}", programs.display()))
             .env("TMPDIR", home.path())
-            .env(
-                "COMPILED_PLUGINS",
-                binary().with_file_name("compiled-plugins"),
-            )
+            .env("COMPILED_PLUGINS", compiled_plugins())
             .env("FAILED", FAILED);
         let mut bash = place(unshare)
             .current_dir(home.path())

@@ -104,7 +104,14 @@ pub(super) async fn leave(archive: &Path) -> Kept {
     done(&client, "POST", "dns/sites/sh/drain", Value::Null).await;
     member.kill9();
     let mut tar = Command::new("tar");
-    tar.args(["--create", "--gzip", "--exclude=LOCK", "--file"]);
+    // The components of plugins would be most of it, and are no documents.
+    tar.args([
+        "--create",
+        "--gzip",
+        "--exclude=LOCK",
+        "--exclude=plugins",
+        "--file",
+    ]);
     tar.arg(archive).arg("--directory").arg(member.data());
     assert!(tar.arg(".").status().expect("run tar").success());
     let text = |answer: &Value, field: &str| answer[field].as_str().unwrap().to_owned();

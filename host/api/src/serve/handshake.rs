@@ -1,6 +1,7 @@
 //! TLS handshakes: who calls, with which protocol, and how many at a time.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -77,35 +78,51 @@ pub(super) fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
     connection.alpn_protocol() == Some(b"h2".as_slice())
 }
 
-/// Counts the connections that have not said yet what they want, by address. So the handshakes of a stranger leave
-/// room for others.
+/// How many connections an address may have although others have taken all places of its network.
+const KEPT: usize = 4;
+/// How many times its limit a network may have in this way: somebody in it can take any number of addresses.
+const CROWDED: usize = 4;
+
+/// Counts the connections that have not said yet what they want, by network. So the handshakes of a stranger leave room
+/// for others, and a few places for each of its neighbours.
 #[derive(Clone)]
 pub(super) struct Waiting {
-    /// The most from one address.
+    /// The most from one network.
     limit: usize,
-    counts: Arc<Mutex<HashMap<IpAddr, usize>>>,
+    networks: Arc<Mutex<HashMap<IpAddr, Network>>>,
+}
+
+/// The connections from one network.
+#[derive(Default)]
+struct Network {
+    all: usize,
+    by_address: HashMap<IpAddr, usize>,
 }
 
 impl Waiting {
     pub(super) fn new(limit: usize) -> Self {
         Self {
             limit,
-            counts: Arc::default(),
+            networks: Arc::default(),
         }
     }
 
     /// A place for one more connection from this address, until it is dropped; none if there are too many.
     pub(super) fn admit(&self, from: IpAddr) -> Option<Place> {
-        let network = network(from);
-        let mut counts = self.counts.lock();
-        let count = counts.entry(network).or_default();
-        if *count == self.limit {
+        let from = from.to_canonical();
+        let mut networks = self.networks.lock();
+        let network = networks.entry(network(from)).or_default();
+        let own = network.by_address.get(&from).copied().unwrap_or_default();
+        let is_kept =
+            own < KEPT.min(self.limit) && network.all < self.limit.saturating_mul(CROWDED);
+        if network.all >= self.limit && !is_kept {
             return None;
         }
-        *count += 1;
+        network.all += 1;
+        network.by_address.insert(from, own + 1);
         Some(Place {
             waiting: self.clone(),
-            network,
+            from,
         })
     }
 }
@@ -113,17 +130,25 @@ impl Waiting {
 /// A connection's place among those that wait.
 pub(super) struct Place {
     waiting: Waiting,
-    network: IpAddr,
+    from: IpAddr,
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut counts = self.waiting.counts.lock();
-        if let Some(count) = counts.get_mut(&self.network) {
-            *count -= 1;
-            if *count == 0 {
-                counts.remove(&self.network);
+        let mut networks = self.waiting.networks.lock();
+        let Entry::Occupied(mut network) = networks.entry(network(self.from)) else {
+            return;
+        };
+        let Network { all, by_address } = network.get_mut();
+        *all -= 1;
+        if let Some(own) = by_address.get_mut(&self.from) {
+            *own -= 1;
+            if *own == 0 {
+                by_address.remove(&self.from);
             }
+        }
+        if *all == 0 {
+            network.remove();
         }
     }
 }
@@ -146,14 +171,28 @@ mod tests {
     #[test]
     fn one_address_cannot_take_the_places_of_all() {
         let waiting = Waiting::new(3);
-        let [stranger, neighbour, other] =
-            ["2001:db8::1", "2001:db8::2", "10.0.0.1"].map(|it| it.parse().unwrap());
+        let [stranger, other] = ["10.0.0.2", "10.0.0.1"].map(|it| it.parse().unwrap());
         let mut places: Vec<_> = (0..3).map(|_| waiting.admit(stranger).unwrap()).collect();
-        assert!(waiting.admit(neighbour).is_none());
+        assert!(waiting.admit(stranger).is_none());
         assert!(waiting.admit(other).is_some());
         places.pop();
-        assert!(waiting.admit(neighbour).is_some());
+        assert!(waiting.admit(stranger).is_some());
         drop(places);
-        assert!(waiting.counts.lock().is_empty());
+        assert!(waiting.networks.lock().is_empty());
+    }
+
+    #[test]
+    fn a_stranger_leaves_a_few_places_to_each_neighbour() {
+        const LIMIT: usize = 8;
+        let waiting = &Waiting::new(LIMIT);
+        let host = |number: u16| IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, number]);
+        let admitted = |number| std::iter::from_fn(move || waiting.admit(host(number)));
+        let mut places: Vec<_> = admitted(1).collect();
+        assert_eq!(places.len(), LIMIT);
+        places.extend(admitted(2));
+        assert_eq!(places.len(), LIMIT + KEPT);
+        // But one /64 cannot have any number of connections.
+        places.extend((3..99).flat_map(admitted));
+        assert_eq!(places.len(), LIMIT * CROWDED);
     }
 }

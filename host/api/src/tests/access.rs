@@ -41,6 +41,10 @@ GET    /api/v1/tls                                            reader operator ad
 POST   /api/v1/tls/rotate                                     admin
 GET    /api/v1/plugins                                        reader operator admin
 GET    /api/v1/plugins/{name}                                 reader operator admin
+PUT    /api/v1/plugins/{name}                                 admin
+DELETE /api/v1/plugins/{name}                                 admin
+POST   /api/v1/plugins/{name}/accept                          admin
+POST   /api/v1/plugins/{name}/rollback                        admin
 GET    /api/v1/members                                        reader operator admin
 POST   /api/v1/members                                        admin
 POST   /api/v1/members/invitations                            admin
@@ -477,6 +481,22 @@ async fn a_client_has_so_many_streams_until_it_closes_one() {
     assert_eq!(watch(&other).await.status(), 200);
     drop(held);
     assert_eq!(watch(&one).await.status(), 200);
+    daemon.member.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_stream_ends_soon_after_its_token_is_revoked() {
+    let daemon = Daemon::closed().await;
+    let token = daemon.token("a", "reader").await;
+    let path = "/api/v1/audit?watch";
+    let stream = daemon.with(&token, "GET", path, "").await;
+    assert_eq!(stream.status(), 200);
+    daemon.access.revoke_token("a").await.unwrap();
+    // From here on, a minute takes a moment.
+    tokio::time::pause();
+    let ended = tokio::time::timeout(std::time::Duration::from_secs(60), text(stream)).await;
+    tokio::time::resume();
+    ended.expect("the stream ends");
     daemon.member.shutdown().await.unwrap();
 }
 

@@ -10,10 +10,11 @@ use http::{HeaderValue, Request};
 use portolan_access::{Access, AccessOptions, LimitOptions};
 use portolan_alerts::{SendOptions, Sender};
 use portolan_backup::{BackupOptions, Backups};
-use portolan_consensus::{Limits, Member, Options, RaftOptions, StartMode, Tls};
+use portolan_consensus::{Limits, Member, Options, StartMode, Tls, testing};
 use portolan_engine::Engines;
 use portolan_health::{DetectOptions, Detector, ProbeOptions, Prober};
 use portolan_keyring::{KeyOptions, Keyring};
+use portolan_plugins::{PluginTrust, TrustMode};
 use portolan_sandbox::{Plugins, Sandbox, SandboxOptions};
 use portolan_shards::{Shards, ShardsOptions};
 use portolan_steering::{NoClusters, PluginProviders, Ports, Steering, SteeringOptions};
@@ -82,6 +83,7 @@ impl Daemon {
     async fn start_in(start: StartMode, contract: Option<&str>, access: AccessOptions) -> Self {
         let leads = matches!(start, StartMode::Bootstrap);
         let data = tempfile::tempdir().unwrap();
+        let home = data.path().join("data");
         let (registry, tls) = (Registry::new(), Tls::default());
         let limits = Limits {
             max_key_bytes: 64,
@@ -89,25 +91,18 @@ impl Daemon {
             ..Limits::default()
         };
         let member = Member::start(Options {
-            id: Some(1),
             advertise: "127.0.0.1:21001".to_owned(),
-            data: data.path().join("data"),
             start,
-            raft: RaftOptions::default(),
             limits: limits.clone(),
             tls: tls.clone(),
             registry: registry.clone(),
+            ..testing::options(&home)
         })
         .await
         .unwrap();
-        let ready = async {
-            while leads && member.ready().await.is_err() {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(10), ready)
-            .await
-            .expect("the member leads alone");
+        if leads {
+            testing::until_ready(&member).await;
+        }
         let sandbox = Sandbox::new(SandboxOptions::default(), &registry).unwrap();
         let plugins = Plugins::open(sandbox, None).await.unwrap();
         let http = HttpMetrics::register(&registry).unwrap();
@@ -121,7 +116,6 @@ impl Daemon {
         };
         let options = SteeringOptions::default();
         let steering = Steering::new(member.clone(), ports, options, &registry).unwrap();
-        let home = data.path().join("data");
         let lets_all_in = !access.required;
         let access = Access::new(member.clone(), access, lets_all_in, home).unwrap();
         let state = ApiState {
@@ -142,7 +136,7 @@ impl Daemon {
             keyring: Keyring::new(member.clone(), Vec::new(), KeyOptions::default()),
             member: member.clone(),
             steering: Arc::clone(&steering),
-            plugins,
+            plugins: PluginTrust::new(member.clone(), plugins, TrustMode::Accepted, data.path()),
             contract: ContractSecret::new(contract),
             limits,
             troubles: TroubleGauges::register(&registry).unwrap(),

@@ -62,3 +62,10 @@ pub struct Admission {
     /// Whether the member stays a learner.
     learner: bool,
 }
+
+impl Admission {
+    /// The new member's id.
+    pub fn id(&self) -> MemberId {
+        self.id
+    }
+}

@@ -43,6 +43,16 @@ pub(crate) fn renew(group: &Group, state: &State) {
     }
 }
 
+/// Refuses a member that could reach nobody: it has to call others over TLS, and has no certificate. It would wait for
+/// ever, because only a leader founds an authority.
+pub(crate) fn check(group: &Group) -> Result<(), StartError> {
+    let can_call = group.tls.members().is_some() || group.tls.is_clear(&group.advertise);
+    match can_call || group.peers().is_empty() {
+        true => Ok(()),
+        false => Err(StartError::Uncertified { id: group.id }),
+    }
+}
+
 /// Does the work until the member stops or is gone.
 pub(crate) async fn run(member: WeakMember, stop: CancellationToken) {
     let mut upkeep = Upkeep::default();
@@ -264,4 +274,32 @@ async fn delete(member: &Member, keys: Vec<String>) -> Result<(), DocumentError>
         .fold(Txn::new(), |txn, key| txn.delete(Space::System, key));
     member.commit_own(txn).await?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_store::Incarnation;
+
+    use super::*;
+    use crate::data_dir::{DataDir, MemberFile};
+    use crate::key::ClusterKey;
+    use crate::options::Options;
+    use crate::testing::options;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_member_from_before_tls_says_how_to_get_certificates() {
+        let data = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(data.path()).unwrap();
+        let mut file = MemberFile::new(1, Incarnation::random(), Some(ClusterId::random()));
+        file.peers.insert(2, "10.0.0.2:8420".to_owned());
+        dir.write_key(&ClusterKey::random()).unwrap();
+        dir.write_member(&file).unwrap();
+        drop(dir);
+        let started = Member::start(Options {
+            advertise: "10.0.0.1:8420".to_owned(),
+            ..options(data.path())
+        });
+        let error = started.await.err().unwrap().to_string();
+        assert!(error.contains("insecure = true"), "{error}");
+    }
 }

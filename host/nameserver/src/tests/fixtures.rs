@@ -6,14 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hickory_proto::rr::Record as WireRecord;
 use portolan_consensus::documents::encode;
-use portolan_consensus::{Limits, Member, Options, RaftOptions, Record, Revision, StartMode, Tls};
+use portolan_consensus::{Member, Record, Revision, testing};
 use portolan_dns::twin::{Twin, Twins};
 use portolan_dns::{
     Account, BindingName, Change, ConnectError, DnsProvider, DomainName, LineCode, Outcome,
     PerItem, Providers, RecordData, RecordKey, RecordSet, RecordType, RecordValue, SetId, ZoneName,
     canonical,
 };
-use prometheus::Registry;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -104,17 +103,7 @@ pub(crate) struct Rig {
 impl Rig {
     pub(crate) async fn start() -> Self {
         let data = TempDir::new().unwrap();
-        let options = Options {
-            id: None,
-            advertise: "127.0.0.1:8420".to_owned(),
-            data: data.path().to_owned(),
-            start: StartMode::Bootstrap,
-            raft: RaftOptions::default(),
-            limits: Limits::default(),
-            tls: Tls::default(),
-            registry: Registry::new(),
-        };
-        let member = Member::start(options).await.unwrap();
+        let member = testing::start(data.path()).await;
         let twins = Arc::new(Twins(Twin::new(&zone())));
         Self {
             providers: LocalProviders::new(member.clone(), twins),

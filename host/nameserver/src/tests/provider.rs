@@ -259,11 +259,12 @@ async fn sets_that_no_message_can_hold_are_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_binding_that_does_not_fit_is_refused_with_the_path() {
     let rig = Rig::start().await;
-    let refused = |plugin, settings| rig.connect(plugin, settings).err().unwrap();
-    assert_eq!(refused("local", json!({"ns": []})).at, "settings.ns");
+    let refused = |plugin, settings| rig.connect(plugin, settings).err().unwrap().to_string();
+    let error = refused("local", json!({"ns": []}));
+    assert!(error.starts_with("settings.ns: "), "{error}");
     assert_eq!(
-        refused("other", json!({})).message,
-        "there is no plugin other"
+        refused("other", json!({})),
+        "plugin: there is no plugin other"
     );
     assert!(rig.connect("twin", json!({})).is_ok());
 }

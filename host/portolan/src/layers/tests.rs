@@ -3,6 +3,9 @@ use std::path::PathBuf;
 
 use super::*;
 
+/// A public key of minisign.
+const SIGNER: &str = "RWQeYxjKxuybHoKh2sxkuqOKGdp76gCKZGkiR0PvOKO76cZRtoVSXRG/";
+
 /// A file with this text, in a directory of its own.
 fn file(text: &str) -> (tempfile::TempDir, PathBuf) {
     let directory = tempfile::tempdir().unwrap();
@@ -106,6 +109,8 @@ fn variables_take_the_type_of_their_option() {
         ("PORTOLAN_RAFT_READ", "lease"),
         ("PORTOLAN_LOG_FORMAT", "json"),
         ("PORTOLAN_PLUGINS", ""),
+        ("PORTOLAN_PLUGINS_TRUST", "directory"),
+        ("PORTOLAN_PLUGINS_KEYS", SIGNER),
     ]);
     let config = loaded.unwrap().config;
     assert_eq!(config.id, Some(3));
@@ -117,6 +122,8 @@ fn variables_take_the_type_of_their_option() {
     assert_eq!(config.raft.read, portolan_consensus::ReadMode::Lease);
     assert_eq!(config.log.format, crate::telemetry::LogFormat::Json);
     assert_eq!(config.plugins, None);
+    assert_eq!(config.plugins_trust, portolan_plugins::TrustMode::Directory);
+    assert_eq!(config.plugins_keys[0].to_string(), SIGNER);
     assert_eq!(
         from_variables(&[("PORTOLAN_JOIN", "a:1")])
             .unwrap()
@@ -227,6 +234,11 @@ fn rules_among_options_are_kept() {
             "one invitation and nothing else",
         ),
         ("[tls]\nkey = \"key.pem\"", "belong together"),
+        (
+            "plugins_require_signature = true",
+            "`portolan plugin keygen`",
+        ),
+        ("plugins_keys = [\"RWQ\"]", "\"RWQ\" is no public key"),
         ("id = 0", "they start at 1"),
         (
             "[log]\nlevel = \"loud=loud\"",

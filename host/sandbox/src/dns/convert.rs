@@ -13,13 +13,15 @@ pub(super) fn all<A, B: From<A>>(items: Vec<A>) -> Vec<B> {
     items.into_iter().map(Into::into).collect()
 }
 
-/// Converts every result.
+/// Converts every result. Errors get the last denial of the call.
 pub(super) fn each<A, B: From<A>>(
     results: Vec<Result<A, wit::Error>>,
+    denial: Option<&str>,
 ) -> Vec<Result<B, ProviderError>> {
+    let error = |error: wit::Error| ProviderError::from(error).with_denial(denial);
     results
         .into_iter()
-        .map(|result| result.map(Into::into).map_err(Into::into))
+        .map(|result| result.map(Into::into).map_err(error))
         .collect()
 }
 

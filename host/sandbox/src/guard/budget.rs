@@ -7,13 +7,15 @@ use parking_lot::Mutex;
 use super::HttpError;
 use crate::Limits;
 
-/// The remaining requests, bytes and time of one call, for all interfaces together.
+/// The remaining requests, bytes and time of one call, for all interfaces together, and the last
+/// request that was denied to it.
 pub(crate) struct Budget {
     requests: u32,
     sent: usize,
     received: usize,
     deadline: Instant,
     spent: Mutex<Spent>,
+    denial: Mutex<Option<String>>,
 }
 
 #[derive(Default)]
@@ -31,6 +33,7 @@ impl Budget {
             received: limits.received_bytes,
             deadline: Instant::now() + Duration::from_millis(limits.deadline_ms),
             spent: Mutex::default(),
+            denial: Mutex::default(),
         }
     }
 
@@ -42,17 +45,24 @@ impl Budget {
             received: 0,
             deadline: Instant::now(),
             spent: Mutex::default(),
+            denial: Mutex::default(),
         }
     }
 
-    /// Takes one request of `bytes` from the budget, before it is sent.
-    pub(crate) fn request(&self, bytes: usize) -> Result<(), HttpError> {
-        let mut spent = self.spent.lock();
+    /// Refuses every request of a function that must not send any. Comes before the grants, because
+    /// no grant would help.
+    pub(crate) fn check(&self) -> Result<(), HttpError> {
         if self.requests == 0 {
             return Err(HttpError::Limit(
                 "this function must not use http or dns-message".to_owned(),
             ));
         }
+        Ok(())
+    }
+
+    /// Takes one request of `bytes` from the budget, before it is sent.
+    pub(crate) fn request(&self, bytes: usize) -> Result<(), HttpError> {
+        let mut spent = self.spent.lock();
         if spent.requests >= self.requests {
             let text = format!(
                 "this call has used up its {} requests (`requests`)",
@@ -91,6 +101,16 @@ impl Budget {
     /// leaves the other half for the response and the end of the call.
     pub(crate) fn patience(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now()) / 2
+    }
+
+    /// Keeps a denial for the error of the call.
+    pub(crate) fn deny(&self, denial: &str) {
+        *self.denial.lock() = Some(denial.to_owned());
+    }
+
+    /// The last denial.
+    pub(crate) fn denial(&self) -> Option<String> {
+        self.denial.lock().clone()
     }
 
     /// The number of bytes that may still be sent.

@@ -3,7 +3,7 @@
 use url::Url;
 
 use super::{
-    DnsError, Guard, HttpError, SignError, resolve::NotPublic, secrets::PlaceholderError,
+    Budget, DnsError, Guard, HttpError, SignError, resolve::NotPublic, secrets::PlaceholderError,
     target::origin,
 };
 use crate::options::DEFAULT_SERVER;
@@ -30,6 +30,12 @@ impl Guard {
         }
         let denial = self.not_granted("asked for", &server.to_string());
         Err(DnsError::Denied(denial))
+    }
+
+    /// Logs a denial, and keeps it for the error of the call.
+    pub(super) fn denied(&self, budget: &Budget, what: &str, reason: &str) {
+        tracing::warn!(plugin = self.plugin, binding = self.grants.binding, %reason, "{what} denied");
+        budget.deny(reason);
     }
 
     fn not_granted(&self, how: &str, origin: &str) -> String {

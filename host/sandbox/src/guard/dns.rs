@@ -112,7 +112,7 @@ impl Guard {
         let outcome = result.as_ref().map_or_else(DnsError::kind, |_| "ok");
         self.metrics.dns(&self.plugin, outcome);
         if let Err(DnsError::Denied(reason)) = &result {
-            tracing::warn!(plugin = self.plugin, binding = self.grants.binding, %reason, "DNS message denied");
+            self.denied(budget, "DNS message", reason);
         }
         result
     }
@@ -123,6 +123,7 @@ impl Guard {
         connection: &mut Connection,
         request: DnsRequest,
     ) -> Result<Vec<Vec<u8>>, DnsError> {
+        budget.check()?;
         let given = &request.server;
         let server: DnsServer = given.parse().map_err(|reason| {
             DnsError::Invalid(format!(

@@ -1,10 +1,18 @@
 //! The files of a plugin directory, and which file provides which plugin.
 
-use std::{collections::BTreeMap, fs, io, os::unix::fs::MetadataExt, path::Path};
+use std::{
+    collections::BTreeMap,
+    fs::{self, Metadata},
+    io,
+    os::unix::fs::MetadataExt,
+    path::Path,
+    sync::Arc,
+    time::Instant,
+};
 
-use sha2::{Digest, Sha256};
+use tokio_util::task::AbortOnDropHandle;
 
-use crate::{LoadError, Plugin};
+use crate::{LoadError, Package, Plugin, inspect::Inspected};
 
 /// The extension of plugin files.
 const EXTENSION: &str = "wasm";
@@ -16,6 +24,8 @@ pub(super) struct File {
     pub(super) seen: Fingerprint,
     /// The plugin that it last provided.
     pub(super) loaded: Option<Loaded>,
+    /// Its current content, until that is loaded.
+    pub(super) compiling: Option<Compiling>,
     /// What is wrong with its current content.
     pub(super) error: Option<LoadError>,
 }
@@ -27,13 +37,94 @@ pub(super) struct Loaded {
     pub(super) claim: u64,
 }
 
-/// Changes whenever the file does: inode, size, and the times of its content and its metadata.
+/// A plugin that a file will provide once it is compiled.
+pub(super) struct Compiling {
+    pub(super) inspected: Arc<Inspected>,
+    /// As in [`Loaded`].
+    pub(super) claim: u64,
+    pub(super) since: Instant,
+    /// Compiles it, and ends with this value. None while the cache is searched.
+    pub(super) task: Option<AbortOnDropHandle<()>>,
+}
+
+impl File {
+    /// The plugin with this name, if this file provides it.
+    pub(super) fn plugin(&self, name: &str) -> Option<&Plugin> {
+        let plugin = &self.loaded.as_ref()?.plugin;
+        (plugin.manifest().name == name).then_some(plugin)
+    }
+
+    /// Whether its current content is the component with this digest.
+    pub(super) fn contains(&self, digest: &str) -> bool {
+        match (&self.compiling, &self.error) {
+            (Some(compiling), _) => compiling.inspected.digest == digest,
+            (None, Some(_)) => false,
+            (None, None) => self.has_loaded(digest),
+        }
+    }
+
+    fn has_loaded(&self, digest: &str) -> bool {
+        let loaded = self.loaded.as_ref();
+        loaded.is_some_and(|it| it.plugin.digest() == digest)
+    }
+
+    /// Records why the current content does not run. The previous version keeps running.
+    pub(super) fn fail(&mut self, name: &str, error: LoadError) {
+        let still_running = self.loaded.is_some();
+        tracing::warn!(file = name, %error, still_running, "plugin file is broken");
+        self.error = Some(error);
+    }
+
+    /// The claim to a plugin name, if this file has one.
+    pub(super) fn claim(&self, name: &str) -> Option<u64> {
+        let mut claims = self.claims();
+        claims.find_map(|(claimed, claim)| (claimed == name).then_some(claim))
+    }
+
+    /// The names of the plugins that this file provides or will provide, with its claims to them.
+    fn claims(&self) -> impl Iterator<Item = (&str, u64)> {
+        let loaded = self.loaded.iter();
+        let loaded = loaded.map(|it| (it.plugin.manifest().name.as_str(), it.claim));
+        let compiling = self.compiling.iter();
+        loaded.chain(compiling.map(|it| (it.inspected.manifest.name.as_str(), it.claim)))
+    }
+}
+
+/// Changes whenever the file or its signature does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Fingerprint {
+    component: Stamp,
+    signature: Option<Stamp>,
+}
+
+/// Inode, size, and the times of a file's content and its metadata.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Stamp {
     inode: u64,
     size: u64,
     modified: (i64, i64),
     changed: (i64, i64),
+}
+
+impl From<Metadata> for Stamp {
+    fn from(metadata: Metadata) -> Self {
+        Self {
+            inode: metadata.ino(),
+            size: metadata.size(),
+            modified: (metadata.mtime(), metadata.mtime_nsec()),
+            changed: (metadata.ctime(), metadata.ctime_nsec()),
+        }
+    }
+}
+
+/// Whether a file of this name is a plugin.
+pub(super) fn is_plugin(path: &Path) -> bool {
+    let is_hidden = |path: &Path| {
+        let name = path.file_name();
+        name.is_some_and(|name| name.to_string_lossy().starts_with('.'))
+    };
+    let extension = path.extension();
+    extension.is_some_and(|extension| extension == EXTENSION) && !is_hidden(path)
 }
 
 /// The plugin files in a directory. A file that is deleted during the search is left out.
@@ -41,34 +132,27 @@ pub(super) fn found(dir: &Path) -> io::Result<BTreeMap<String, Fingerprint>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
-        let name = path
-            .file_name()
-            .map(|name| name.to_string_lossy().into_owned())
-            .unwrap_or_default();
-        let is_plugin = path
-            .extension()
-            .is_some_and(|extension| extension == EXTENSION);
-        if !is_plugin || name.starts_with('.') {
+        if !is_plugin(&path) {
             continue;
         }
         // Follows links, because a link's target may change.
         if let Ok(metadata) = fs::metadata(&path)
             && metadata.is_file()
+            && let Some(name) = path.file_name()
         {
+            let signature = fs::metadata(Package::signature_file(&path)).ok();
             let fingerprint = Fingerprint {
-                inode: metadata.ino(),
-                size: metadata.size(),
-                modified: (metadata.mtime(), metadata.mtime_nsec()),
-                changed: (metadata.ctime(), metadata.ctime_nsec()),
+                component: metadata.into(),
+                signature: signature.map(Stamp::from),
             };
-            found.insert(name, fingerprint);
+            found.insert(name.to_string_lossy().into_owned(), fingerprint);
         }
     }
     Ok(found)
 }
 
-/// Reads a component of at most `limit` bytes.
-pub(super) fn read(path: &Path, limit: usize) -> Result<Vec<u8>, LoadError> {
+/// Reads a component of at most `limit` bytes, and its signature.
+pub(super) fn read(path: &Path, limit: usize) -> Result<Package, LoadError> {
     let failed = |error: io::Error| LoadError::Read {
         path: path.display().to_string(),
         reason: error.to_string(),
@@ -77,36 +161,38 @@ pub(super) fn read(path: &Path, limit: usize) -> Result<Vec<u8>, LoadError> {
     if size > limit {
         return Err(LoadError::TooLarge { size, limit });
     }
-    fs::read(path).map_err(failed)
-}
-
-/// Whether this is the component that the plugin was loaded from.
-pub(super) fn is_same(plugin: &Plugin, bytes: &[u8]) -> bool {
-    plugin.digest() == hex::encode(Sha256::digest(bytes))
+    Package::read(path).map_err(failed)
 }
 
 /// The claim for the next new file.
 pub(super) fn next_claim(files: &BTreeMap<String, File>) -> u64 {
-    let claims = files
-        .values()
-        .filter_map(|file| file.loaded.as_ref())
-        .map(|loaded| loaded.claim);
-    claims.max().map_or(0, |last| last + 1)
+    let claims = files.values().flat_map(|file| file.claims());
+    claims.map(|(_, claim)| claim + 1).max().unwrap_or(0)
 }
 
-/// The file that provides each plugin: the first one that claimed its name.
+/// The file that provides each plugin, or will provide it: the first one that claimed its name.
 pub(super) fn holders(files: &BTreeMap<String, File>) -> BTreeMap<&str, &str> {
     let mut holders: BTreeMap<&str, (u64, &str)> = BTreeMap::new();
     for (file_name, file) in files {
-        if let Some(Loaded { plugin, claim }) = &file.loaded {
-            let holder = holders
-                .entry(&plugin.manifest().name)
-                .or_insert((*claim, file_name));
-            *holder = (*holder).min((*claim, file_name));
+        for (name, claim) in file.claims() {
+            let holder = holders.entry(name).or_insert((claim, file_name));
+            *holder = (*holder).min((claim, file_name));
         }
     }
     holders
         .into_iter()
         .map(|(name, (_, file))| (name, file))
         .collect()
+}
+
+/// The version with this digest, if a file has loaded it.
+pub(super) fn version<'a>(files: &'a BTreeMap<String, File>, digest: &str) -> Option<&'a Plugin> {
+    let file = files.values().find(|file| file.has_loaded(digest))?;
+    file.loaded.as_ref().map(|loaded| &loaded.plugin)
+}
+
+/// The plugins that run, if only the files decide.
+pub(super) fn running(files: &BTreeMap<String, File>) -> impl Iterator<Item = &Plugin> {
+    let holders = holders(files).into_iter();
+    holders.filter_map(move |(name, file)| files.get(file)?.plugin(name))
 }

@@ -1,25 +1,31 @@
 //! The state of a plugin as an operator sees it.
 
-use std::{collections::BTreeMap, path::Path, time::SystemTime};
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    time::{Duration, SystemTime},
+};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use super::files::File;
-use crate::{CredentialAsk, HostGrant, Limits, LoadError, PluginKind};
+use super::files::{File, Loaded};
+use crate::{CredentialAsk, HostGrant, LastFailure, Limits, LoadError, Plugin, PluginKind};
 
-/// One file of the plugin directory and its state.
+/// One file of the plugin directory and its state, or a version that runs without a file there.
 #[derive(Clone, Debug, Serialize)]
 pub struct PluginStatus {
     /// The plugin's name; the file's name if no manifest could be read.
     pub name: String,
-    /// The last version that was loaded.
+    /// The version that runs; if none does, the one that is being compiled.
     pub version: Option<String>,
     /// The description in its manifest.
     pub description: Option<String>,
-    /// The file's name within the directory.
+    /// The file's name within the directory; empty if no file there has this version.
     pub file: String,
     /// SHA-256 of the component, in hexadecimal.
     pub digest: Option<String>,
+    /// The id of the trusted key that has signed the component.
+    pub signed_by: Option<String>,
     /// The component's size in bytes.
     pub size: Option<usize>,
     /// The plugin's kind.
@@ -28,6 +34,9 @@ pub struct PluginStatus {
     pub world: Option<String>,
     /// Whether the plugin runs.
     pub state: PluginState,
+    /// For how long the current content of the file has been waiting for the compiler or has been
+    /// compiled, in milliseconds. The version before it may run meanwhile.
+    pub compiling_ms: Option<u64>,
     /// Why the current content of the file does not run.
     pub error: Option<String>,
     /// What the manifest requests.
@@ -42,7 +51,9 @@ pub struct PluginStatus {
     pub calls: u64,
     /// The number of these calls that the sandbox had to end.
     pub failures: u64,
-    /// The bindings for which the plugin is not called at the moment.
+    /// The last failure of each function that has failed since then.
+    pub last_failures: Vec<LastFailure>,
+    /// The bindings and functions for which the plugin is not called at the moment.
     pub breaker: Vec<BreakerStatus>,
 }
 
@@ -52,14 +63,20 @@ pub struct PluginStatus {
 pub enum PluginState {
     /// It runs.
     Ready,
+    /// It is being compiled, and no version of this file runs yet.
+    Compiling,
     /// The file is broken; the previous version runs.
     Outdated,
     /// No version of this file runs.
     Failed,
+    /// The file has another version than the trusted one, which runs instead.
+    Held,
+    /// The trusted version is not here yet.
+    Awaited,
 }
 
 /// What a manifest requests.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Asks {
     /// The hosts.
     pub hosts: Vec<HostGrant>,
@@ -69,11 +86,13 @@ pub struct Asks {
     pub settings: serde_json::Value,
 }
 
-/// A binding for which a plugin is not called at the moment.
+/// A function of a plugin that is not called for a binding at the moment.
 #[derive(Clone, Debug, Serialize)]
 pub struct BreakerStatus {
     /// The binding's name.
     pub binding: String,
+    /// The function of the plugin's interface.
+    pub function: &'static str,
     /// The number of failures in a row.
     pub failures: u32,
     /// Milliseconds until the next attempt.
@@ -83,17 +102,47 @@ pub struct BreakerStatus {
 }
 
 impl PluginStatus {
-    pub(super) fn of(file_name: &str, file: &File, holders: &BTreeMap<&str, &str>) -> Self {
+    /// The state of a chosen version that no file has.
+    pub(super) fn without_file(plugin: &Plugin) -> Self {
+        let file = File {
+            loaded: Some(Loaded {
+                plugin: plugin.clone(),
+                claim: 0,
+            }),
+            ..File::default()
+        };
+        Self::of("", &file, &BTreeMap::new(), |_| None)
+    }
+
+    /// `trusted` has the digest of the only version that may run under a name, if there is one.
+    pub(super) fn of(
+        file_name: &str,
+        file: &File,
+        holders: &BTreeMap<&str, &str>,
+        trusted: impl Fn(&str) -> Option<String>,
+    ) -> Self {
         let plugin = file.loaded.as_ref().map(|loaded| &loaded.plugin);
-        let manifest = plugin.map(|plugin| plugin.manifest());
-        let lost_to = manifest.and_then(|manifest| {
+        let compiling = file.compiling.as_ref();
+        let known = plugin
+            .map(Plugin::inspected)
+            .or(compiling.map(|it| &*it.inspected));
+        let manifest = known.map(|known| &known.manifest);
+        let trusted = manifest.and_then(|manifest| trusted(&manifest.name));
+        let decided_by_files = manifest.filter(|_| trusted.is_none());
+        let lost_to = decided_by_files.and_then(|manifest| {
             let holder = *holders.get(manifest.name.as_str())?;
             (holder != file_name).then(|| name_taken(&manifest.name, holder))
         });
-        let state = match (&file.error, plugin, &lost_to) {
-            (_, None, _) | (_, _, Some(_)) => PluginState::Failed,
-            (Some(_), Some(_), None) => PluginState::Outdated,
-            (None, Some(_), None) => PluginState::Ready,
+        let digest = known.map(|known| &known.digest);
+        let is_other = trusted.is_some() && trusted.as_ref() != digest;
+        let state = match (plugin, &file.error, compiling) {
+            _ if lost_to.is_some() => PluginState::Failed,
+            (Some(_), None, _) if is_other => PluginState::Held,
+            (Some(_), Some(_), _) if is_other => PluginState::Failed,
+            (Some(_), None, _) => PluginState::Ready,
+            (Some(_), Some(_), _) => PluginState::Outdated,
+            (None, _, Some(_)) => PluginState::Compiling,
+            (None, _, None) => PluginState::Failed,
         };
         let stem = Path::new(file_name)
             .file_stem()
@@ -107,11 +156,13 @@ impl PluginStatus {
             version: manifest.map(|m| m.version.clone()),
             description: manifest.map(|m| m.description.clone()),
             file: file_name.to_owned(),
-            digest: plugin.map(|plugin| plugin.digest().to_owned()),
-            size: plugin.map(|plugin| plugin.size()),
-            kind: plugin.map(|plugin| plugin.kind()),
+            digest: known.map(|known| known.digest.clone()),
+            signed_by: None,
+            size: known.map(|known| known.size),
+            kind: known.map(|known| known.kind),
             world: manifest.map(|m| m.world.clone()),
             state,
+            compiling_ms: compiling.map(|it| millis(it.since.elapsed())),
             error: file
                 .error
                 .as_ref()
@@ -122,26 +173,32 @@ impl PluginStatus {
                 credentials: m.credentials.clone(),
                 settings: m.settings.clone(),
             }),
-            imports: plugin
-                .map(|plugin| plugin.imports().to_vec())
-                .unwrap_or_default(),
+            imports: known.map(|known| known.imports.clone()).unwrap_or_default(),
             limits: plugin.map(|plugin| plugin.limits().clone()),
             loaded_at: plugin.map(|plugin| seconds(plugin.loaded_at())),
             calls,
             failures,
+            last_failures: plugin
+                .map(|plugin| plugin.last_failures())
+                .unwrap_or_default(),
             breaker: plugin
                 .map(|plugin| plugin.open_breakers())
                 .unwrap_or_default()
                 .into_iter()
-                .map(|(binding, open)| BreakerStatus {
-                    binding,
+                .map(|(at, open)| BreakerStatus {
+                    binding: at.binding,
+                    function: at.function,
                     failures: open.failures,
-                    retry_in_ms: u64::try_from(open.retry_in.as_millis()).unwrap_or(u64::MAX),
+                    retry_in_ms: millis(open.retry_in),
                     last: open.last,
                 })
                 .collect(),
         }
     }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn seconds(time: SystemTime) -> u64 {

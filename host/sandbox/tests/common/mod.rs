@@ -16,7 +16,7 @@ use std::{
 };
 
 use portolan_sandbox::{
-    CallError, DnsPlugin, Grants, Lookup, Plugin, ProviderError, Sandbox, SandboxOptions,
+    CallError, DnsPlugin, Grants, Lookup, Plugin, Plugins, ProviderError, Sandbox, SandboxOptions,
 };
 use serde_json::{Value, json};
 use tokio::{
@@ -48,6 +48,16 @@ pub fn options() -> SandboxOptions {
 
 pub fn sandbox(options: SandboxOptions) -> Arc<Sandbox> {
     Sandbox::new(options, &prometheus::Registry::new()).unwrap()
+}
+
+/// The plugins of a directory, once none of them is being compiled.
+pub async fn opened(sandbox: Arc<Sandbox>, dir: &Path) -> Plugins {
+    let plugins = Plugins::open(sandbox, Some(dir.to_owned())).await.unwrap();
+    let mut changes = plugins.changes();
+    while plugins.list().iter().any(|it| it.compiling_ms.is_some()) {
+        changes.changed().await.unwrap();
+    }
+    plugins
 }
 
 fn target_tmp() -> PathBuf {

@@ -12,6 +12,7 @@ use crate::error::ShardsError;
 use crate::events::EventKind;
 use crate::names::Place;
 use crate::plans::Request;
+use crate::policy::PolicyFailure;
 use crate::shards::Shards;
 
 /// How often to check whether a cluster is due.
@@ -49,8 +50,6 @@ impl Shards {
             // A plan would count slots twice that are still moving or queued.
             return Ok(());
         }
-        plans.automatic_at_ms = now;
-        self.put_plans(place, revision, &plans).await?;
         let Automatic {
             policy,
             settings,
@@ -59,6 +58,14 @@ impl Shards {
             max_bytes,
             ..
         } = automatic;
+        let binding = format!("{}/{}", place.0, place.1);
+        let valid = self.policies.validate(&policy, &binding, &settings).await;
+        if matches!(valid, Err(PolicyFailure::Compiling(_))) {
+            // The cluster stays due.
+            return Ok(());
+        }
+        plans.automatic_at_ms = now;
+        self.put_plans(place, revision, &plans).await?;
         let request = Request {
             policy,
             settings,

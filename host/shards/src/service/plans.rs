@@ -260,6 +260,8 @@ impl Shards {
                 .policies
                 .validate(&automatic.policy, &binding, &automatic.settings);
             valid.await.map_err(policy_error)?;
+            let adopted = self.policies.adopt(&automatic.policy, &binding);
+            adopted.await.map_err(policy_error)?;
         }
         self.note(namespace, name, |cluster| {
             cluster.automatic.clone_from(&automatic);
@@ -376,6 +378,7 @@ fn no_plan(id: u64) -> ShardsError {
 fn policy_error(failure: PolicyFailure) -> ShardsError {
     match failure {
         PolicyFailure::Missing(text) => ShardsError::invalid("policy", text),
+        PolicyFailure::Compiling(text) => ShardsError::Unavailable(text),
         PolicyFailure::Settings(text) => ShardsError::invalid("settings", text),
         PolicyFailure::Failed(text) => ShardsError::Policy(text),
     }

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_consensus::documents::decode;
-use portolan_consensus::{
-    Consistency, Limits, Member, Options, RaftOptions, Space, StartMode, Tls,
-};
+use portolan_consensus::{Consistency, Member, Space, testing};
 use portolan_engine::twin::Twin;
 use portolan_engine::{Engines, NodeAddr};
 use portolan_shards::{Cluster, NoPolicies, Shards, ShardsOptions};
@@ -34,17 +32,7 @@ pub(crate) struct Stage {
 impl Stage {
     pub(crate) async fn new() -> Self {
         let data = TempDir::new().unwrap();
-        let options = Options {
-            id: None,
-            advertise: "127.0.0.1:8420".to_owned(),
-            data: data.path().to_owned(),
-            start: StartMode::Bootstrap,
-            raft: RaftOptions::default(),
-            limits: Limits::default(),
-            tls: Tls::default(),
-            registry: Registry::new(),
-        };
-        let member = Member::start(options).await.unwrap();
+        let member = testing::start(data.path()).await;
         let twin = Twin::patient(PATIENCE);
         let shards = shards_on(&member, &twin);
         Self {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use portolan_alerts::{SendOptions, Sender};
-use portolan_consensus::{Limits, Member, Options, RaftOptions, StartMode, Tls};
+use portolan_consensus::{Member, testing};
 use portolan_dns::fixtures::{key, zone};
 use portolan_dns::twin::{Twin, Twins};
 use portolan_dns::{ActionKind, RecordData};
@@ -63,17 +63,7 @@ impl Rig {
     /// The same with another provider and other options.
     pub(crate) async fn start_with(twin: Arc<Twin>, tuned: SteeringOptions) -> Self {
         let data = temporary();
-        let options = Options {
-            id: None,
-            advertise: "127.0.0.1:8420".to_owned(),
-            data: data.path().to_owned(),
-            start: StartMode::Bootstrap,
-            raft: RaftOptions::default(),
-            limits: Limits::default(),
-            tls: Tls::default(),
-            registry: Registry::new(),
-        };
-        let member = Member::start(options).await.unwrap();
+        let member = testing::start(data.path()).await;
         let clusters = Arc::new(FixedClusters::default());
         let (steering, registry) = steering_on(data.path(), &member, &twin, &clusters, tuned);
         Self {

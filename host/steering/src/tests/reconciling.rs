@@ -8,6 +8,7 @@ use portolan_dns::twin::{ApplyFault, Lie, ReadFault};
 use tokio::time::{Instant, sleep};
 
 use super::fixtures::{Rig, eventually};
+use crate::error::ErrorKind;
 use crate::status::{TroubleKind, ZoneState};
 
 #[tokio::test]
@@ -185,6 +186,35 @@ async fn a_zone_that_is_not_read_to_its_end_loses_nothing() {
         assert_eq!(rig.twin.all().len(), 4);
         work.stop().await;
     }
+}
+
+#[tokio::test]
+async fn a_zone_waits_without_an_alarm_while_its_plugin_is_being_compiled() {
+    let rig = Rig::bound().await;
+    rig.want(&[("www A", &["192.0.2.1"])]).await;
+    let work = rig.work();
+    rig.in_sync().await;
+
+    rig.twin.set_compiling(true);
+    let statuses = || rig.steering.live_statuses();
+    eventually("the zone has a reason to wait", || {
+        statuses().iter().any(|status| status.error.is_some())
+    })
+    .await;
+    let status = statuses().remove(0);
+    assert_eq!(status.state, ZoneState::Unknown);
+    let reason = "the plugin twin is being compiled";
+    assert_eq!(status.error.as_deref(), Some(reason));
+    assert_eq!(rig.steering.conditions(&[status]), []);
+    let body = serde_json::json!({"plugin": "twin"});
+    let refused = rig.steering.put_binding("other", body, None, false).await;
+    let refused = refused.unwrap_err();
+    assert_eq!(refused.kind(), ErrorKind::Unavailable);
+    assert!(refused.to_string().starts_with(reason), "{refused}");
+
+    rig.twin.set_compiling(false);
+    rig.in_sync().await;
+    work.stop().await;
 }
 
 #[tokio::test]

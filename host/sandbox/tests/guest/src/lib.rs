@@ -116,6 +116,10 @@ impl Guest for Fixture {
     }
 
     fn apply(zone: String, changes: Vec<Change>) -> Result<Vec<Result<Outcome, Error>>, Error> {
+        if zone.starts_with("denied.") {
+            // The results do not say so.
+            let _ = get("http://127.0.0.1:9/apply");
+        }
         let mut answers: Vec<_> = changes
             .iter()
             .map(|change| match (&change.before, &change.after) {
@@ -124,7 +128,7 @@ impl Guest for Fixture {
                 _ => Err(Error::Conflict(change.key.name.clone())),
             })
             .collect();
-        if zone == "short.example" {
+        if zone.ends_with("short.example") {
             answers.pop();
         }
         Ok(answers)
@@ -164,6 +168,17 @@ fn run(verb: &str, rest: &str) -> Result<(String, String), Error> {
             std::thread::sleep(std::time::Duration::from_secs(3600));
         },
         "panic" => panic!("I {rest}"),
+        // HOW COMMAND: ignores what became of the other command, then ends as `HOW` does.
+        "after" => {
+            let (how, command) = rest.split_once(' ').unwrap();
+            let (verb, rest) = command.split_once(' ').unwrap();
+            let _ = run(verb, rest);
+            run(how, "say nothing")
+        }
+        "crash" => {
+            eprint!("{rest}");
+            std::process::abort()
+        }
         "exit" => std::process::exit(7),
         "big-call" => {
             let message = "x".repeat(rest.parse().unwrap());

@@ -1,0 +1,177 @@
+//! Every member follows the records: it keeps the trusted components, and runs them. The leader adds missing records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_consensus::documents::DocumentError;
+use portolan_consensus::{Consistency, Space, Worker};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::digest::Digest;
+use crate::error::PluginsError;
+use crate::members::blocking;
+use crate::record::{PREFIX, Trusted};
+use crate::trust::{PluginTrust, TrustMode};
+
+/// How often a member tries again to get what it lacks, and the leader looks for plugins without a record.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// How often components are removed that no record names.
+const CLEANING: Duration = Duration::from_secs(600);
+/// How old these must be: a component is there before its record is.
+const UNUSED_FOR: Duration = Duration::from_secs(3_600);
+
+impl PluginTrust {
+    /// Follows the records until `stop`.
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
+        if self.mode == TrustMode::Directory {
+            return;
+        }
+        let follow = async {
+            loop {
+                if let Err(error) = self.follow().await {
+                    tracing::debug!(%error, "the records of plugins could not be read");
+                }
+                sleep(INTERVAL).await;
+            }
+        };
+        let clean = async {
+            loop {
+                sleep(CLEANING).await;
+                if let Err(error) = self.clean().await {
+                    tracing::debug!(%error, "components that nobody needs are still there");
+                }
+            }
+        };
+        let lead = |term: CancellationToken, worker: Worker| self.lead(term, worker);
+        let leading = self.member.while_leading("plugins", stop.clone(), lead);
+        tokio::join!(
+            stop.run_until_cancelled(follow),
+            stop.run_until_cancelled(clean),
+            leading,
+        );
+    }
+
+    /// Follows the records, until the watch falls too far behind.
+    async fn follow(&self) -> Result<(), DocumentError> {
+        let (_, revision) = self.store.names(PREFIX, Consistency::Stale).await?;
+        let mut watch = self.member.watch(Space::Plugins, PREFIX, revision);
+        let mut changes = self.plugins.changes();
+        loop {
+            tokio::select! {
+                changed = watch.next() => {
+                    if changed.is_err() {
+                        return Ok(());
+                    }
+                }
+                () = self.keep_up(&mut changes) => {}
+            }
+        }
+    }
+
+    /// Never returns.
+    async fn keep_up(&self, changes: &mut watch::Receiver<u64>) {
+        loop {
+            self.step().await;
+            // What is being compiled now, or is on a member that is down, may be there then.
+            let _ = timeout(INTERVAL, changes.changed()).await;
+        }
+    }
+
+    /// Brings this member in line with the records.
+    async fn step(&self) {
+        let records = match self.records(Consistency::Stale).await {
+            Ok(records) => records,
+            Err(error) => {
+                tracing::warn!(%error, "cannot tell which versions of plugins are trusted");
+                return;
+            }
+        };
+        let steps = records.iter().map(|(name, trusted)| async move {
+            let error = self.bring(trusted).await.err()?;
+            Some((name.clone(), error.to_string()))
+        });
+        let troubles = join_all(steps).await.into_iter().flatten();
+        let troubles: BTreeMap<String, String> = troubles.collect();
+        let before = std::mem::replace(&mut *self.troubles.lock(), troubles.clone());
+        for (plugin, error) in troubles {
+            if before.get(&plugin) != Some(&error) {
+                tracing::warn!(plugin, error, "cannot run the trusted version of a plugin");
+            }
+        }
+        self.plugins.keep_chosen(|name| records.contains_key(name));
+    }
+
+    /// Keeps and runs a trusted version.
+    async fn bring(&self, trusted: &Trusted) -> Result<(), PluginsError> {
+        let digest = trusted.digest.to_string();
+        let loaded = self.plugins.version(&digest);
+        let is_signed = self.plugins.signer(&digest).is_some();
+        if let Some(version) = &loaded
+            && self.kept.has(trusted.digest, is_signed)
+        {
+            self.plugins.choose(version.clone());
+            return Ok(());
+        }
+        let package = self.obtain(trusted.digest).await?;
+        let version = match loaded {
+            Some(version) => version,
+            // It is being compiled already.
+            None if self.plugins.file_of(&digest).is_some() => return Ok(()),
+            None => self.plugins.load(package).await?,
+        };
+        self.plugins.choose(version);
+        Ok(())
+    }
+
+    /// Removes components that no record names.
+    async fn clean(&self) -> Result<(), PluginsError> {
+        // Not what this member has applied: after a restart, that may be nothing yet.
+        let records = self.records(Consistency::Linearizable).await?;
+        let named = records
+            .values()
+            .flat_map(|it| [Some(it.digest), it.previous]);
+        let named: BTreeSet<Digest> = named.flatten().collect();
+        let kept = Arc::clone(&self.kept);
+        blocking(move || {
+            let cleaned = kept.keep_only(&named, UNUSED_FOR);
+            cleaned.map_err(|error| PluginsError::Failed(error.to_string()))
+        })
+        .await
+    }
+
+    /// Adds records for plugins that are in use without one: an earlier release has none.
+    async fn lead(&self, term: CancellationToken, worker: Worker) {
+        let settling = async {
+            loop {
+                worker.report(&self.settle_all().await);
+                sleep(INTERVAL).await;
+            }
+        };
+        term.run_until_cancelled(settling).await;
+    }
+
+    async fn settle_all(&self) -> Result<(), PluginsError> {
+        for (name, users) in self.all_users().await? {
+            if let Some(version) = self.plugins.get(&name) {
+                self.settle(&version, &users.join(", ")).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// All records, by the names of plugins.
+    pub(crate) async fn records(
+        &self,
+        consistency: Consistency,
+    ) -> Result<BTreeMap<String, Trusted>, DocumentError> {
+        let listed = self.store.list::<Trusted>(PREFIX, consistency).await?;
+        let records = listed.into_iter();
+        records
+            .map(|(name, stored)| Ok((name, stored?.document)))
+            .collect()
+    }
+}

@@ -1,0 +1,197 @@
+//! The components in the data directory, each in a file that is named after its digest, with its signature beside it.
+
+use std::collections::BTreeSet;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use portolan_consensus::files::write_atomically;
+use portolan_sandbox::Package;
+
+use crate::digest::Digest;
+use crate::error::PluginsError;
+
+const EXTENSION: &str = "wasm";
+
+/// How much of a component is sent at once. Members use one connection for everything, and a heartbeat must not
+/// wait for long.
+const PART_BYTES: u64 = 256 << 10;
+
+/// The components that this member keeps.
+pub(crate) struct Kept {
+    dir: PathBuf,
+    /// Two writers of one file would disturb each other.
+    writing: Mutex<()>,
+}
+
+impl Kept {
+    /// The directory is created with its first file.
+    pub(crate) fn new(dir: PathBuf) -> Self {
+        Self {
+            dir,
+            writing: Mutex::default(),
+        }
+    }
+
+    fn path(&self, digest: Digest) -> PathBuf {
+        self.dir.join(format!("{digest}.{EXTENSION}"))
+    }
+
+    /// Whether a component is there, and also its signature if it `is_signed`.
+    pub(crate) fn has(&self, digest: Digest, is_signed: bool) -> bool {
+        let path = self.path(digest);
+        path.exists() && (!is_signed || Package::signature_file(&path).exists())
+    }
+
+    /// A component, if it is there and intact.
+    pub(crate) fn read(&self, digest: Digest) -> Option<Package> {
+        read(&self.path(digest), digest)
+    }
+
+    /// Writes what is not there yet. A signature replaces the one before it.
+    pub(crate) fn write(&self, digest: Digest, package: &Package) -> Result<(), PluginsError> {
+        let _writing = self.writing.lock();
+        let path = self.path(digest);
+        let written = match read(&path, digest) {
+            Some(_) => Ok(()),
+            None => self.write_file(&path, &package.component),
+        };
+        let signed = written.and_then(|()| match &package.signature {
+            Some(text) => self.write_file(&Package::signature_file(&path), text.as_bytes()),
+            None => Ok(()),
+        });
+        signed.map_err(|error| PluginsError::Disk {
+            path,
+            reason: error.to_string(),
+        })
+    }
+
+    fn write_file(&self, path: &Path, content: &[u8]) -> io::Result<()> {
+        let mut builder = DirBuilder::new();
+        builder.recursive(true).mode(0o700).create(&self.dir)?;
+        write_atomically(path, content, 0o600)
+    }
+
+    /// The part of a component that begins at `offset`, after the length of the whole (eight bytes, big endian). Behind
+    /// the component comes the text of its signature, in one part.
+    pub(crate) fn part(&self, digest: Digest, offset: u64) -> io::Result<Vec<u8>> {
+        let path = self.path(digest);
+        let mut file = File::open(&path)?;
+        let length = file.metadata()?.len();
+        let mut part = length.to_be_bytes().to_vec();
+        if offset >= length {
+            part.extend(fs::read(Package::signature_file(&path)).unwrap_or_default());
+            return Ok(part);
+        }
+        file.seek(SeekFrom::Start(offset))?;
+        file.take(PART_BYTES).read_to_end(&mut part)?;
+        Ok(part)
+    }
+
+    /// Removes all other components that were written longer than `age` ago.
+    pub(crate) fn keep_only(&self, named: &BTreeSet<Digest>, age: Duration) -> io::Result<()> {
+        let entries = match fs::read_dir(&self.dir) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            entries => entries?,
+        };
+        for entry in entries {
+            let entry = entry?;
+            let path = entry.path();
+            let name = path.file_name().and_then(|name| name.to_str());
+            let stem = name.and_then(|name| name.split('.').next());
+            // An operator may have put other files here.
+            let Some(digest) = stem.and_then(|stem| stem.parse().ok()) else {
+                continue;
+            };
+            let written = entry.metadata()?.modified()?;
+            if !named.contains(&digest) && written.elapsed().is_ok_and(|since| since > age) {
+                fs::remove_file(&path)?;
+                tracing::info!(path = %path.display(), "removed a component that no plugin needs");
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reads a file and its signature, if it has the component with this digest.
+pub(crate) fn read(path: &Path, digest: Digest) -> Option<Package> {
+    let package = Package::read(path).ok()?;
+    (Digest::of(&package.component) == digest).then_some(package)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    fn package(component: &[u8], signature: Option<&str>) -> Package {
+        Package {
+            component: component.to_vec(),
+            signature: signature.map(str::to_owned),
+        }
+    }
+
+    #[test]
+    fn a_component_is_kept_for_this_user_alone_and_damage_is_noticed() {
+        let home = tempfile::tempdir().unwrap();
+        let dir = home.path().join("plugins");
+        let kept = Kept::new(dir.clone());
+        let digest = Digest::of(b"a component");
+        assert!(!kept.has(digest, false) && kept.read(digest).is_none());
+        let unsigned = package(b"a component", None);
+        kept.write(digest, &unsigned).unwrap();
+        assert_eq!(kept.read(digest).unwrap(), unsigned);
+        assert!(kept.has(digest, false) && !kept.has(digest, true));
+        // A signature can come later, and stays.
+        let signed = package(b"a component", Some("a signature"));
+        kept.write(digest, &signed).unwrap();
+        kept.write(digest, &unsigned).unwrap();
+        assert_eq!(kept.read(digest).unwrap(), signed);
+        assert!(kept.has(digest, true));
+        let mode = fs::metadata(&dir).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o700);
+        fs::write(kept.path(digest), b"another one").unwrap();
+        assert!(kept.read(digest).is_none());
+    }
+
+    #[test]
+    fn a_component_is_read_in_parts() {
+        let home = tempfile::tempdir().unwrap();
+        let kept = Kept::new(home.path().to_owned());
+        let component: Vec<u8> = (0..PART_BYTES + 10).map(|byte| byte as u8).collect();
+        let digest = Digest::of(&component);
+        let signed = package(&component, Some("a signature"));
+        kept.write(digest, &signed).unwrap();
+        let length = component.len() as u64;
+        let parts = [0, PART_BYTES, length].map(|offset| {
+            let part = kept.part(digest, offset).unwrap();
+            assert_eq!(part[..8], length.to_be_bytes());
+            part[8..].to_vec()
+        });
+        assert_eq!(parts[..2].concat(), component);
+        assert_eq!(parts[2], b"a signature");
+    }
+
+    #[test]
+    fn what_no_record_names_goes_after_a_while() {
+        let home = tempfile::tempdir().unwrap();
+        let kept = Kept::new(home.path().join("plugins"));
+        kept.keep_only(&BTreeSet::new(), Duration::ZERO).unwrap();
+        let [needed, other] = [b"needed", b"others"].map(|it| {
+            let digest = Digest::of(it);
+            let signed = package(it, Some("a signature"));
+            kept.write(digest, &signed).unwrap();
+            digest
+        });
+        let named = BTreeSet::from([needed]);
+        kept.keep_only(&named, Duration::from_secs(3_600)).unwrap();
+        assert!(kept.has(other, true));
+        kept.keep_only(&named, Duration::ZERO).unwrap();
+        assert!(kept.has(needed, true) && !kept.has(other, false));
+        assert_eq!(fs::read_dir(&kept.dir).unwrap().count(), 2);
+    }
+}

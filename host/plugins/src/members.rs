@@ -1,0 +1,303 @@
+//! How members get components from one another, over their own connections.
+//!
+//! A question for a part is answered with the part ([`Kept::part`](crate::kept::Kept::part)), or with nothing if the
+//! member does not have the component. A question to keep a component is answered with why that failed, or null.
+//! A member that requires signatures neither takes nor gives a component without one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_consensus::{Member, MemberId};
+use portolan_sandbox::Package;
+use serde::{Deserialize, Serialize};
+
+use crate::digest::Digest;
+use crate::error::PluginsError;
+use crate::kept::read;
+use crate::trust::{PluginTrust, TrustMode};
+
+const PART: &str = "plugin-part";
+const KEEP: &str = "plugin-keep";
+/// The time limit for a part, also between distant members.
+const PART_WITHIN: Duration = Duration::from_secs(10);
+/// The time limit for another member to get a whole component.
+const KEEP_WITHIN: Duration = Duration::from_secs(25);
+
+/// Asks for a part of a component.
+#[derive(Debug, Serialize, Deserialize)]
+struct Part {
+    digest: Digest,
+    offset: u64,
+}
+
+/// Asks to keep a component.
+#[derive(Debug, Serialize, Deserialize)]
+struct Keep {
+    digest: Digest,
+    /// The text of its signature file. The asked member may have the component without it.
+    signature: Option<String>,
+}
+
+/// A member, and whether it has a component.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Holder {
+    /// Its id.
+    pub member: MemberId,
+    /// Why it does not have the component yet; none if it has.
+    pub missing: Option<String>,
+}
+
+/// `member 3: no answer; member 4: …`
+pub(crate) fn list(holders: &[Holder]) -> String {
+    let missing = holders.iter().filter_map(|holder| {
+        let reason = holder.missing.as_ref()?;
+        Some(format!("member {}: {reason}", holder.member))
+    });
+    missing.collect::<Vec<_>>().join("; ")
+}
+
+impl PluginTrust {
+    /// Answers the questions of other members from now on.
+    pub(crate) fn answer_members(self: &Arc<Self>) {
+        let weak = Arc::downgrade(self);
+        self.member.on_ask(PART, move |question| {
+            let trust = weak.upgrade();
+            async move {
+                let asked = serde_json::from_slice::<Part>(&question).ok();
+                match (trust, asked) {
+                    (Some(trust), Some(asked)) => trust.part(asked).await.unwrap_or_default(),
+                    _ => Vec::new(),
+                }
+            }
+        });
+        let weak = Arc::downgrade(self);
+        self.member.on_ask(KEEP, move |question| {
+            let trust = weak.upgrade();
+            async move {
+                let kept = match (trust, serde_json::from_slice(&question)) {
+                    (Some(trust), Ok(asked)) => trust.keep_for_others(asked).await,
+                    _ => Err(PluginsError::Failed("it is stopping".to_owned())),
+                };
+                let reason = kept.err().map(|error| error.to_string());
+                // Plain data: serde_json cannot fail on it.
+                serde_json::to_vec(&reason).unwrap_or_default()
+            }
+        });
+    }
+
+    async fn part(&self, asked: Part) -> Option<Vec<u8>> {
+        if asked.offset == 0 {
+            // The component is checked once, and not for each part.
+            self.own(asked.digest).await.ok()??;
+        }
+        let kept = Arc::clone(&self.kept);
+        let part = blocking(move || Ok(kept.part(asked.digest, asked.offset).ok()));
+        part.await.ok()?
+    }
+
+    async fn keep_for_others(&self, asked: Keep) -> Result<(), PluginsError> {
+        if self.mode == TrustMode::Directory {
+            return Err(PluginsError::Directory);
+        }
+        let Keep { digest, signature } = asked;
+        let package = self.obtain(digest).await?;
+        if signature.is_some() && signature != package.signature {
+            let signed = Package {
+                signature,
+                ..package
+            };
+            self.keep(digest, self.check_signature(signed).await?)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Returns a package whose signature suffices.
+    pub(crate) async fn check_signature(&self, package: Package) -> Result<Package, PluginsError> {
+        let plugins = self.plugins.clone();
+        blocking(move || Ok(plugins.check_signature(package)?)).await
+    }
+
+    /// A component from the data directory or the plugin directory of this member. It is kept from then on.
+    async fn own(&self, digest: Digest) -> Result<Option<Package>, PluginsError> {
+        let (kept, plugins) = (Arc::clone(&self.kept), self.plugins.clone());
+        let file = self.plugins.file_of(&digest.to_string());
+        blocking(move || {
+            let check = |package| plugins.check_signature(package);
+            let before = match kept.read(digest).map(check) {
+                Some(Ok(package)) if package.signature.is_some() => return Ok(Some(package)),
+                before => before,
+            };
+            // Its file may have got a signature since.
+            let found = file.and_then(|file| read(&file, digest)).map(check);
+            let package = found.or(before).transpose()?;
+            if let Some(package) = &package {
+                kept.write(digest, package)?;
+            }
+            Ok(package)
+        })
+        .await
+    }
+
+    /// A component from this member or from another one. It is kept from then on.
+    pub(crate) async fn obtain(&self, digest: Digest) -> Result<Package, PluginsError> {
+        let refusal = match self.own(digest).await {
+            Ok(Some(package)) => return Ok(package),
+            Ok(None) => None,
+            // Another member may have a signature that suffices.
+            Err(PluginsError::Component(refusal)) => Some(refusal),
+            Err(error) => return Err(error),
+        };
+        match (self.fetch(digest).await, refusal) {
+            (Ok(package), _) => self.keep(digest, package).await,
+            (Err(_), Some(refusal)) => Err(refusal.into()),
+            (Err(lost), None) => Err(lost),
+        }
+    }
+
+    /// Writes a component to the data directory, and returns it.
+    pub(crate) async fn keep(
+        &self,
+        digest: Digest,
+        package: Package,
+    ) -> Result<Package, PluginsError> {
+        let kept = Arc::clone(&self.kept);
+        blocking(move || {
+            kept.write(digest, &package)?;
+            Ok(package)
+        })
+        .await
+    }
+
+    /// Gets a component from the other members. If one of them fails, the next one goes on where it has stopped.
+    async fn fetch(&self, digest: Digest) -> Result<Package, PluginsError> {
+        let mut component = Vec::new();
+        let mut reasons = Vec::new();
+        for id in others(&self.member) {
+            match self.fetch_from(id, digest, &mut component).await {
+                Ok(signature) if Digest::of(&component) == digest => {
+                    let component = std::mem::take(&mut component);
+                    let package = Package {
+                        component,
+                        signature,
+                    };
+                    match self.check_signature(package).await {
+                        Ok(package) => {
+                            tracing::info!(%digest, from = id, "got the component of a plugin");
+                            return Ok(package);
+                        }
+                        Err(error) => reasons.push(format!("member {id}: {error}")),
+                    }
+                }
+                Ok(_) => {
+                    component.clear();
+                    reasons.push(format!("member {id} has sent something else"));
+                }
+                Err(reason) => reasons.push(reason),
+            }
+        }
+        Err(PluginsError::Lost(match reasons.is_empty() {
+            true => "there is no other member".to_owned(),
+            false => reasons.join("; "),
+        }))
+    }
+
+    /// Gets the rest of a component, and returns its signature.
+    async fn fetch_from(
+        &self,
+        id: MemberId,
+        digest: Digest,
+        component: &mut Vec<u8>,
+    ) -> Result<Option<String>, String> {
+        loop {
+            let offset = component.len() as u64;
+            let question = serde_json::to_vec(&Part { digest, offset }).unwrap_or_default();
+            let answer = self.member.ask(id, PART, question, PART_WITHIN).await;
+            let answer = answer.map_err(|error| error.to_string())?;
+            let Some((length, part)) = answer.split_first_chunk() else {
+                return Err(format!("member {id} does not have it"));
+            };
+            let length = u64::from_be_bytes(*length);
+            if length > self.plugins.component_bytes() as u64 {
+                return Err(format!(
+                    "it has {length} bytes, more than `sandbox.component_bytes` allows here"
+                ));
+            }
+            if offset >= length || part.is_empty() {
+                let signature = String::from_utf8_lossy(part).into_owned();
+                return Ok(Some(signature).filter(|it| !it.is_empty()));
+            }
+            component.extend_from_slice(part);
+        }
+    }
+
+    /// Has all members keep a component, and returns which ones have it. This one does.
+    pub(crate) async fn spread(&self, digest: Digest, signature: Option<String>) -> Vec<Holder> {
+        let question = serde_json::to_vec(&Keep { digest, signature }).unwrap_or_default();
+        let asked = others(&self.member).into_iter().map(|id| {
+            let answer = self.member.ask(id, KEEP, question.clone(), KEEP_WITHIN);
+            async move {
+                let missing = match answer.await {
+                    Ok(answer) => serde_json::from_slice(&answer)
+                        .unwrap_or_else(|_| Some("it runs another version".to_owned())),
+                    Err(error) => Some(error.reason),
+                };
+                Holder {
+                    member: id,
+                    missing,
+                }
+            }
+        });
+        let mut holders = join_all(asked).await;
+        holders.push(Holder {
+            member: self.member.id(),
+            missing: None,
+        });
+        holders.sort_by_key(|holder| holder.member);
+        holders
+    }
+}
+
+/// Whether more than half of the voters have a component.
+pub(crate) fn is_majority(voters: &[MemberId], holders: &[Holder]) -> bool {
+    let has_it = |voter: &&MemberId| {
+        let mut holders = holders.iter();
+        holders.any(|holder| holder.member == **voter && holder.missing.is_none())
+    };
+    voters.iter().filter(has_it).count() * 2 > voters.len()
+}
+
+fn others(member: &Member) -> Vec<MemberId> {
+    let ids = member.addresses().into_keys();
+    ids.filter(|id| *id != member.id()).collect()
+}
+
+/// Does work with files on a thread that may take long.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, PluginsError> + Send + 'static,
+) -> Result<T, PluginsError> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|error| Err(PluginsError::Failed(error.to_string())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn learners_do_not_make_a_majority() {
+        let holder = |member, has_it: bool| Holder {
+            member,
+            missing: (!has_it).then(|| "no answer".to_owned()),
+        };
+        let holders = [holder(1, true), holder(2, false), holder(3, false)];
+        assert!(!is_majority(&[1, 2, 3], &holders));
+        assert!(is_majority(&[1], &holders));
+        assert!(!is_majority(&[1, 2], &holders));
+        let holders = [holder(1, true), holder(2, true), holder(3, false)];
+        assert!(is_majority(&[1, 2, 3], &holders));
+        let expected = "member 3: no answer";
+        assert_eq!(list(&holders), expected);
+    }
+}

@@ -1,0 +1,88 @@
+//! What is stored about the trusted version of a plugin.
+
+use portolan_consensus::documents::Document;
+use portolan_consensus::now_ms;
+use portolan_sandbox::{Asks, Plugin, PluginKind, PluginState, PluginStatus};
+use serde::{Deserialize, Serialize};
+
+use crate::digest::Digest;
+
+/// The records are in the space `plugins`, below this prefix, by the names of plugins.
+pub(crate) const PREFIX: &str = "trusted/";
+
+pub(crate) fn key(plugin: &str) -> String {
+    format!("{PREFIX}{plugin}")
+}
+
+/// The version of a plugin that the group trusts: the only one that runs under its name.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Trusted {
+    /// The component.
+    pub digest: Digest,
+    /// The version in its manifest.
+    pub version: String,
+    /// Its kind.
+    pub kind: PluginKind,
+    /// Its size in bytes.
+    pub size: usize,
+    /// What it requests.
+    pub asks: Asks,
+    /// The interfaces that it imports.
+    pub imports: Vec<String>,
+    /// Who accepted it: a client, or the first user of the plugin.
+    pub by: String,
+    /// When. Milliseconds since 1970.
+    pub at_ms: u64,
+    /// The component that was trusted before.
+    pub previous: Option<Digest>,
+}
+
+impl Document for Trusted {}
+
+impl Trusted {
+    /// The record of a version that `by` accepts now.
+    pub(crate) fn new(version: &Plugin, digest: Digest, by: &str) -> Self {
+        let manifest = version.manifest();
+        Self {
+            digest,
+            version: manifest.version.clone(),
+            kind: version.kind(),
+            size: version.size(),
+            asks: Asks {
+                hosts: manifest.hosts.clone(),
+                credentials: manifest.credentials.clone(),
+                settings: manifest.settings.clone(),
+            },
+            imports: version.imports().to_vec(),
+            by: by.to_owned(),
+            at_ms: now_ms(),
+            previous: None,
+        }
+    }
+
+    /// The state of the plugin on a member that does not have the component yet.
+    pub(crate) fn awaited(self, name: String, error: Option<String>) -> PluginStatus {
+        PluginStatus {
+            name,
+            version: Some(self.version),
+            description: None,
+            file: String::new(),
+            digest: Some(self.digest.to_string()),
+            signed_by: None,
+            size: Some(self.size),
+            kind: Some(self.kind),
+            world: None,
+            state: PluginState::Awaited,
+            compiling_ms: None,
+            error,
+            asks: Some(self.asks),
+            imports: self.imports,
+            limits: None,
+            loaded_at: None,
+            calls: 0,
+            failures: 0,
+            last_failures: Vec::new(),
+            breaker: Vec::new(),
+        }
+    }
+}

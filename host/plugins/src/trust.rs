@@ -1,0 +1,497 @@
+//! The versions that the group trusts, for the sandbox and for operators.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use portolan_consensus::documents::{Documents, LostRace as _, Stored, decode, encode};
+use portolan_consensus::{Consistency, Member, Revision, Space, Txn};
+use portolan_sandbox::{Package, Plugin, PluginState, PluginStatus, Plugins, Trust, Verdict};
+use serde::{Deserialize, Serialize};
+
+use crate::digest::Digest;
+use crate::error::PluginsError;
+use crate::held::Held;
+use crate::kept::Kept;
+use crate::members::{Holder, is_majority};
+use crate::record::{Trusted, key};
+use crate::users::{Broken, Users, list as users_in_words};
+
+/// The directory of components within a member's data directory. It has plugin files like any other one.
+pub fn component_dir(data: &Path) -> PathBuf {
+    data.join("plugins")
+}
+
+/// What decides which version of a plugin runs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum TrustMode {
+    /// The group: the version that was used first, until an operator accepts another one.
+    #[default]
+    Accepted,
+    /// Whatever file is in the plugin directory.
+    Directory,
+}
+
+/// The trusted versions of plugins.
+pub struct PluginTrust {
+    pub(crate) member: Member,
+    pub(crate) store: Documents,
+    pub(crate) plugins: Plugins,
+    pub(crate) mode: TrustMode,
+    pub(crate) kept: Arc<Kept>,
+    pub(crate) users: OnceLock<Arc<dyn Users>>,
+    /// Why this member cannot run the trusted versions of some plugins, by their names.
+    pub(crate) troubles: Mutex<BTreeMap<String, String>>,
+}
+
+/// A version that is trusted from now on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Accepted {
+    /// The plugin.
+    pub name: String,
+    /// Its version.
+    pub version: String,
+    /// Its component.
+    pub digest: Digest,
+    /// All members, and whether they have the component.
+    pub members: Vec<Holder>,
+}
+
+impl PluginTrust {
+    /// Decides for `plugins` from now on. `data` is the member's data directory.
+    pub fn new(member: Member, plugins: Plugins, mode: TrustMode, data: &Path) -> Arc<Self> {
+        let trust = Arc::new(Self {
+            store: Documents::new(member.clone(), Space::Plugins),
+            member,
+            plugins,
+            mode,
+            kept: Arc::new(Kept::new(component_dir(data))),
+            users: OnceLock::new(),
+            troubles: Mutex::default(),
+        });
+        trust.answer_members();
+        let weak = Arc::downgrade(&trust);
+        trust.plugins.trusted_by(weak);
+        trust
+    }
+
+    /// Names the users of plugins. Without them, nobody uses any.
+    pub fn used_by(&self, users: Arc<dyn Users>) {
+        // Only the first call counts; there is no other.
+        let _ = self.users.set(users);
+    }
+
+    /// The largest component, in bytes.
+    pub fn component_bytes(&self) -> usize {
+        self.plugins.component_bytes()
+    }
+
+    /// Whether operators decide which versions run.
+    ///
+    /// # Errors
+    /// [`PluginsError::Directory`] if not.
+    pub fn check_mode(&self) -> Result<(), PluginsError> {
+        match self.mode {
+            TrustMode::Accepted => Ok(()),
+            TrustMode::Directory => Err(PluginsError::Directory),
+        }
+    }
+
+    /// The state of all plugins on this member, also of those that it does not have yet.
+    pub async fn list(&self) -> Vec<PluginStatus> {
+        let mut list = self.plugins.list();
+        if self.mode == TrustMode::Directory {
+            return list;
+        }
+        for (name, trusted) in self.records(Consistency::Stale).await.unwrap_or_default() {
+            let digest = trusted.digest.to_string();
+            let is_listed = list.iter().any(|it| it.digest.as_ref() == Some(&digest));
+            if !is_listed && self.plugins.is_awaited(&name) {
+                let trouble = self.troubles.lock().get(&name).cloned();
+                list.push(trusted.awaited(name, trouble));
+            }
+        }
+        list
+    }
+
+    /// The record of a plugin's trusted version, as this member knows it.
+    pub fn record(&self, name: &str) -> Option<Trusted> {
+        let key = key(name);
+        let record = self.member.peek(Space::Plugins, &key)?;
+        decode(&key, &record.value).ok()
+    }
+
+    /// What would change if a held version were accepted; none for others.
+    pub async fn held(&self, status: &PluginStatus) -> Option<Held> {
+        if status.state != PluginState::Held {
+            return None;
+        }
+        let version = self.plugins.version(status.digest.as_ref()?)?;
+        let new = status.version.clone().unwrap_or_default();
+        let trusted = self.record(&status.name)?;
+        let held = Held::new(trusted, new, status.asks.as_ref()?, &status.imports);
+        Some(Held {
+            breaks: self.broken_by(&version).await.unwrap_or_default(),
+            ..held
+        })
+    }
+
+    /// Has the group run this version of a plugin, once a majority has it. `force` also accepts a version that does
+    /// not work for everybody who uses the plugin.
+    ///
+    /// # Errors
+    /// [`PluginsError`]. The version before it goes on then.
+    pub async fn accept(
+        self: &Arc<Self>,
+        name: &str,
+        digest: Digest,
+        by: &str,
+        force: bool,
+    ) -> Result<Accepted, PluginsError> {
+        self.check_mode()?;
+        let package = self.obtain(digest).await?;
+        self.install(name, package, by, force).await
+    }
+
+    /// As [`PluginTrust::accept`], with a component that no member needs to have yet.
+    ///
+    /// # Errors
+    /// [`PluginsError`]. The version before it goes on then.
+    pub async fn install(
+        self: &Arc<Self>,
+        name: &str,
+        package: Package,
+        by: &str,
+        force: bool,
+    ) -> Result<Accepted, PluginsError> {
+        self.check_mode()?;
+        let trust = Arc::clone(self);
+        let (name, by) = (name.to_owned(), by.to_owned());
+        // To compile it can take longer than a client waits. The work goes on then.
+        let work = tokio::spawn(async move { trust.take_in(&name, package, &by, force).await });
+        let done = work.await;
+        done.unwrap_or_else(|error| Err(PluginsError::Failed(error.to_string())))
+    }
+
+    /// Goes back to the version that was trusted before.
+    ///
+    /// # Errors
+    /// As [`PluginTrust::accept`].
+    pub async fn roll_back(
+        self: &Arc<Self>,
+        name: &str,
+        by: &str,
+        force: bool,
+    ) -> Result<Accepted, PluginsError> {
+        self.check_mode()?;
+        let trusted = self.load(name).await?.ok_or_else(|| not_trusted(name))?;
+        let previous = trusted.document.previous.ok_or_else(|| {
+            PluginsError::NotFound(format!(
+                "the group has trusted no other version of the plugin {name} before"
+            ))
+        })?;
+        self.accept(name, previous, by, force).await
+    }
+
+    /// Trusts no version of a plugin any more. Files in plugin directories stay where they are.
+    ///
+    /// # Errors
+    /// [`PluginsError::InUse`] with its users.
+    pub async fn remove(&self, name: &str) -> Result<(), PluginsError> {
+        self.check_mode()?;
+        // From here on, this member knows of all users that were acknowledged before.
+        let trusted = self.load(name).await?.ok_or_else(|| not_trusted(name))?;
+        if let Some(users) = self.all_users().await?.remove(name) {
+            let name = name.to_owned();
+            return Err(PluginsError::InUse { name, users });
+        }
+        let key = key(name);
+        let txn = Txn::new()
+            .guard(Space::Plugins, key.as_str(), trusted.modified)
+            .delete(Space::Plugins, key);
+        self.store.commit(txn).await?;
+        tracing::info!(plugin = name, "plugin removed");
+        Ok(())
+    }
+
+    async fn take_in(
+        &self,
+        name: &str,
+        package: Package,
+        by: &str,
+        force: bool,
+    ) -> Result<Accepted, PluginsError> {
+        let package = self.check_signature(package).await?;
+        let digest = Digest::of(&package.component);
+        let version = match self.plugins.version(&digest.to_string()) {
+            Some(version) => version,
+            None => self.plugins.load(package.clone()).await?,
+        };
+        let manifest = version.manifest();
+        if manifest.name != name {
+            return Err(PluginsError::OtherName {
+                found: manifest.name.clone(),
+                asked: name.to_owned(),
+            });
+        }
+        // From here on, this member knows of all users that were acknowledged before.
+        let before = self.load(name).await?;
+        if !force {
+            let broken = self.broken_by(&version).await?;
+            if !broken.is_empty() {
+                return Err(PluginsError::Breaks {
+                    name: name.to_owned(),
+                    version: manifest.version.clone(),
+                    broken,
+                });
+            }
+        }
+        let signature = package.signature.clone();
+        self.keep(digest, package).await?;
+        let members = self.spread(digest, signature).await;
+        if !is_majority(&self.member.voters(), &members) {
+            return Err(PluginsError::Minority(members));
+        }
+        let known = before.as_ref().map(|before| before.document.digest);
+        if known != Some(digest) {
+            let trusted = Trusted {
+                previous: known,
+                ..Trusted::new(&version, digest, by)
+            };
+            let read = before.map_or(Revision::ZERO, |before| before.modified);
+            self.put(name, &trusted, read).await?;
+            // A follower that has not applied the record yet would go back to the version before.
+            let _ = self.load(name).await;
+        }
+        self.plugins.choose(version.clone());
+        Ok(Accepted {
+            name: name.to_owned(),
+            version: manifest.version.clone(),
+            digest,
+            members,
+        })
+    }
+
+    /// Trusts the version that a plugin's first user has found. Does nothing if the group trusts one already.
+    pub(crate) async fn settle(&self, version: &Plugin, by: &str) -> Result<(), PluginsError> {
+        let name = &version.manifest().name;
+        let is_settled = self.member.peek(Space::Plugins, &key(name)).is_some();
+        if self.mode == TrustMode::Directory || is_settled {
+            return Ok(());
+        }
+        let digest: Digest = version.digest().parse().map_err(PluginsError::Failed)?;
+        self.obtain(digest).await?;
+        let trusted = Trusted::new(version, digest, by);
+        match self.put(name, &trusted, Revision::ZERO).await {
+            // Somebody else was first.
+            Err(error) if error.is_lost_race() => return Ok(()),
+            settled => settled?,
+        }
+        self.plugins.choose(version.clone());
+        Ok(())
+    }
+
+    async fn put(&self, name: &str, trusted: &Trusted, read: Revision) -> Result<(), PluginsError> {
+        let key = key(name);
+        let txn = Txn::new().guard(Space::Plugins, key.as_str(), read).put(
+            Space::Plugins,
+            key,
+            encode(trusted),
+        );
+        self.store.commit(txn).await?;
+        tracing::info!(
+            plugin = name,
+            version = trusted.version,
+            digest = %trusted.digest,
+            by = trusted.by,
+            "the group trusts this version of a plugin"
+        );
+        Ok(())
+    }
+
+    async fn load(&self, name: &str) -> Result<Option<Stored<Trusted>>, PluginsError> {
+        let consistency = Consistency::Linearizable;
+        Ok(self.store.load(&key(name), consistency).await?)
+    }
+
+    pub(crate) async fn all_users(&self) -> Result<BTreeMap<String, Vec<String>>, PluginsError> {
+        match self.users.get() {
+            Some(users) => users.all().await.map_err(PluginsError::Failed),
+            None => Ok(BTreeMap::new()),
+        }
+    }
+
+    async fn broken_by(&self, version: &Plugin) -> Result<Vec<Broken>, PluginsError> {
+        match self.users.get() {
+            Some(users) => users.broken_by(version).await.map_err(PluginsError::Failed),
+            None => Ok(Vec::new()),
+        }
+    }
+}
+
+impl Trust for PluginTrust {
+    fn digest(&self, name: &str) -> Option<String> {
+        if self.mode == TrustMode::Directory {
+            return None;
+        }
+        let key = key(name);
+        let record = self.member.peek(Space::Plugins, &key)?;
+        let trusted = decode::<Trusted>(&key, &record.value);
+        // A record that cannot be read trusts nothing: no component has an empty digest.
+        Some(trusted.map_or_else(|_| String::new(), |it| it.digest.to_string()))
+    }
+
+    fn adopt(&self, version: Plugin, user: String) -> Verdict<'_> {
+        Box::pin(async move {
+            let settled = self.settle(&version, &user).await;
+            settled.map_err(|error| error.to_string())
+        })
+    }
+
+    fn admit(&self, version: Plugin) -> Verdict<'_> {
+        Box::pin(async move {
+            // Elsewhere, a new version waits for an operator.
+            if self.mode == TrustMode::Accepted {
+                return Ok(());
+            }
+            match self.broken_by(&version).await {
+                Ok(broken) if !broken.is_empty() => Err(users_in_words(&broken)),
+                _ => Ok(()),
+            }
+        })
+    }
+}
+
+fn not_trusted(name: &str) -> PluginsError {
+    PluginsError::NotFound(format!(
+        "the group has accepted no version of a plugin {name}; `portolan plugin list` shows all plugins"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use async_trait::async_trait;
+    use portolan_consensus::testing::start_ready;
+    use portolan_sandbox::{
+        LoadError, PluginKind, Sandbox, SandboxOptions, SecretKey, SignatureError, Signers,
+    };
+    use prometheus::Registry;
+    use serde_json::json;
+
+    use super::*;
+
+    /// A user of `alidns`, until it is gone.
+    struct Ali(Mutex<bool>);
+
+    #[async_trait]
+    impl Users for Ali {
+        async fn all(&self) -> Result<BTreeMap<String, Vec<String>>, String> {
+            let user = ("alidns".to_owned(), vec!["the provider ali".to_owned()]);
+            Ok(self.0.lock().then_some(user).into_iter().collect())
+        }
+
+        async fn broken_by(&self, _version: &Plugin) -> Result<Vec<Broken>, String> {
+            Ok(Vec::new())
+        }
+    }
+
+    async fn trust(member: &Member, mode: TrustMode, data: &Path) -> Arc<PluginTrust> {
+        trust_signed(member, mode, data, Signers::default()).await
+    }
+
+    async fn trust_signed(
+        member: &Member,
+        mode: TrustMode,
+        data: &Path,
+        signers: Signers,
+    ) -> Arc<PluginTrust> {
+        let sandbox = Sandbox::new(SandboxOptions::default(), &Registry::new()).unwrap();
+        let plugins = Plugins::open_signed(sandbox, None, signers).await.unwrap();
+        PluginTrust::new(member.clone(), plugins, mode, data)
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_component_without_the_required_signature_is_neither_installed_nor_given() {
+        let home = tempfile::tempdir().unwrap();
+        let data = home.path().join("data");
+        let member = start_ready(&data).await;
+        let secret = SecretKey::parse(&SecretKey::generate().unwrap()).unwrap();
+        let signers = Signers {
+            keys: vec![secret.public()],
+            are_required: true,
+        };
+        let trust = trust_signed(&member, TrustMode::Accepted, &data, signers).await;
+        let unsigned = Package {
+            component: b"a component".to_vec(),
+            signature: None,
+        };
+        let digest = Digest::of(&unsigned.component);
+        // It was kept before signatures were required.
+        trust.keep(digest, unsigned.clone()).await.unwrap();
+        let missing = LoadError::Unsigned(SignatureError::Missing);
+        let refused = trust.obtain(digest).await;
+        assert!(matches!(refused, Err(PluginsError::Component(error)) if error == missing));
+        let refused = trust.install("alidns", unsigned.clone(), "admin", true);
+        let refused = refused.await.unwrap_err().to_string();
+        assert!(refused.contains("`portolan plugin sign FILE"), "{refused}");
+
+        let signature = secret.sign(&unsigned.component, "alidns 0.1.0");
+        let signed = Package {
+            signature: Some(signature),
+            ..unsigned
+        };
+        trust.keep(digest, signed.clone()).await.unwrap();
+        assert_eq!(trust.obtain(digest).await.unwrap(), signed);
+        member.shutdown().await.unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn only_the_recorded_component_runs_and_its_record_stays_while_it_is_used() {
+        let home = tempfile::tempdir().unwrap();
+        let data = home.path().join("data");
+        let member = start_ready(&data).await;
+        let group = trust(&member, TrustMode::Accepted, &data).await;
+        let user = Arc::new(Ali(Mutex::new(true)));
+        group.used_by(user.clone());
+        let trusted = Trusted {
+            digest: Digest::of(b"a component"),
+            version: "0.1.0".into(),
+            kind: PluginKind::DnsProvider,
+            size: 11,
+            asks: serde_json::from_value(json!({"hosts": [], "credentials": [], "settings": {}}))
+                .unwrap(),
+            imports: vec![],
+            by: "the provider ali".into(),
+            at_ms: 1,
+            previous: None,
+        };
+        let put = group.put("alidns", &trusted, Revision::ZERO);
+        put.await.unwrap();
+        let digest = trusted.digest.to_string();
+        assert_eq!(group.digest("alidns"), Some(digest.clone()));
+        assert_eq!(group.digest("powerdns"), None);
+        let listed = group.list().await;
+        assert_eq!(listed.len(), 1);
+        assert_eq!(listed[0].state, PluginState::Awaited);
+        assert_eq!(listed[0].digest, Some(digest));
+        let lost = group.obtain(trusted.digest).await.unwrap_err().to_string();
+        assert!(lost.starts_with("no member has the component"), "{lost}");
+
+        // Where files decide, the record means nothing.
+        let files = trust(&member, TrustMode::Directory, &data).await;
+        assert_eq!(files.digest("alidns"), None);
+        let refused = files.remove("alidns").await.unwrap_err().to_string();
+        assert!(refused.contains("plugins_trust"), "{refused}");
+
+        let refused = group.remove("alidns").await.unwrap_err().to_string();
+        assert_eq!(refused, "the plugin alidns is used by the provider ali");
+        *user.0.lock() = false;
+        group.remove("alidns").await.unwrap();
+        assert_eq!(group.digest("alidns"), None);
+        let gone = group.remove("alidns").await;
+        assert!(matches!(gone, Err(PluginsError::NotFound(_))));
+        member.shutdown().await.unwrap();
+    }
+}

@@ -1,0 +1,40 @@
+//! The port to the users of plugins.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use async_trait::async_trait;
+use portolan_sandbox::Plugin;
+use serde::Serialize;
+
+/// Knows who uses plugins. Errors are sentences for the operator.
+#[async_trait]
+pub trait Users: Send + Sync {
+    /// The users of each plugin that has any, such as `the provider ali`, as far as this member knows.
+    async fn all(&self) -> Result<BTreeMap<String, Vec<String>>, String>;
+
+    /// Tries a version of a plugin for all users of that plugin, without any request to the outside. Returns
+    /// those for whom it does not work.
+    async fn broken_by(&self, version: &Plugin) -> Result<Vec<Broken>, String>;
+}
+
+/// A user of a plugin for whom a version does not work.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Broken {
+    /// Who: `the provider ali`.
+    pub user: String,
+    /// Why.
+    pub reason: String,
+}
+
+impl fmt::Display for Broken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.user, self.reason)
+    }
+}
+
+/// `the provider ali (settings.url: …), the provider b (…)`
+pub(crate) fn list(broken: &[Broken]) -> String {
+    let texts: Vec<String> = broken.iter().map(ToString::to_string).collect();
+    texts.join(", ")
+}

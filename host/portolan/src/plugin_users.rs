@@ -1,0 +1,62 @@
+//! Who uses plugins: accounts at DNS providers, and clusters that are balanced automatically.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use portolan_consensus::Consistency;
+use portolan_plugins::{Broken, Users};
+use portolan_sandbox::Plugin;
+use portolan_shards::Shards;
+use portolan_steering::Steering;
+
+/// The users of plugins in this daemon.
+pub(crate) struct PluginUsers {
+    pub(crate) steering: Arc<Steering>,
+    pub(crate) shards: Arc<Shards>,
+}
+
+fn provider(name: impl Display) -> String {
+    format!("the provider {name}")
+}
+
+fn cluster(name: impl Display) -> String {
+    format!("the cluster {name}")
+}
+
+fn sentence(error: impl Display) -> String {
+    error.to_string()
+}
+
+#[async_trait]
+impl Users for PluginUsers {
+    async fn all(&self) -> Result<BTreeMap<String, Vec<String>>, String> {
+        let bindings = self.steering.load_bindings(Consistency::Stale).await;
+        let bindings = bindings.map_err(sentence)?.into_iter();
+        let bindings = bindings.map(|(name, it)| (it.document.plugin, provider(name)));
+        let clusters = self.shards.automatics().await.map_err(sentence)?;
+        let clusters = clusters.into_iter();
+        let clusters = clusters.map(|(name, it)| (it.policy, cluster(name)));
+        let mut users: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for (plugin, user) in bindings.chain(clusters) {
+            users.entry(plugin).or_default().push(user);
+        }
+        Ok(users)
+    }
+
+    async fn broken_by(&self, version: &Plugin) -> Result<Vec<Broken>, String> {
+        let bindings = self.steering.try_plugin(version).await.map_err(sentence)?;
+        let clusters = self.shards.try_policy(version).await.map_err(sentence)?;
+        let bindings = bindings
+            .into_iter()
+            .map(|(name, reason)| (provider(name), reason));
+        let clusters = clusters
+            .into_iter()
+            .map(|(name, reason)| (cluster(name), reason));
+        let broken = bindings.chain(clusters);
+        Ok(broken
+            .map(|(user, reason)| Broken { user, reason })
+            .collect())
+    }
+}

@@ -1,0 +1,201 @@
+//! `portolan plugin`: manages the plugins of a running group, signs plugins, and compiles them, for the daemon and
+//! ahead of it.
+
+use std::fs;
+use std::io::{Write as _, stdout};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
+use portolan_plugins::component_dir;
+use portolan_sandbox::{
+    Compiler, Plugin, Sandbox, SandboxOptions, compile_for_parent, plugin_files,
+};
+use prometheus::Registry;
+
+use crate::cli::Options;
+use crate::signing::{Keygen, Sign, Verify};
+use crate::telemetry;
+
+/// The directory of compiled plugins within the data directory, unless the configuration names another one.
+const PLUGIN_CACHE: &str = "plugin-cache";
+
+/// This very program, even if an upgrade has replaced its file.
+const THIS_PROGRAM: &str = "/proc/self/exe";
+
+/// What to do with plugins.
+#[derive(Debug, Subcommand)]
+pub enum PluginCommand {
+    /// Compile plugins into the cache of a daemon, so that its next start has them at once
+    Compile(Compile),
+    /// Make a key that signs plugins, and print its public key
+    Keygen(Keygen),
+    /// Sign a plugin: write FILE.minisig, which minisign verifies, too
+    Sign(Sign),
+    /// Check the signature of a plugin in FILE.minisig
+    Verify(Verify),
+    /// Compile the plugin that the daemon writes to standard input
+    #[command(hide = true)]
+    Compiler,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    Client(portolan_client::PluginCommand),
+}
+
+/// The flags of `portolan plugin compile`.
+#[derive(Debug, Args)]
+pub struct Compile {
+    /// Plugins, or directories of them [default: the daemon's, those in its data directory included]
+    #[arg(value_name = "DIR|FILE")]
+    paths: Vec<PathBuf>,
+    /// The daemon's configuration file (TOML) [env: PORTOLAN_CONFIG]
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// The daemon's data directory, which has the cache; the daemon may run [default: ./portolan-data]
+    #[arg(long, value_name = "DIR")]
+    data: Option<PathBuf>,
+}
+
+impl PluginCommand {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// A sentence for the operator.
+    pub fn run(self) -> anyhow::Result<()> {
+        match self {
+            Self::Compile(command) => command.run(),
+            Self::Keygen(command) => command.run(),
+            Self::Sign(command) => command.run(),
+            Self::Verify(command) => command.run(),
+            Self::Compiler => Ok(compile_for_parent()?),
+            Self::Client(command) => Ok(command.run()?),
+        }
+    }
+}
+
+impl Compile {
+    /// Tries all plugins, and prints a line for each.
+    fn run(self) -> anyhow::Result<()> {
+        let options = Options {
+            config: self.config,
+            data: self.data,
+            ..Options::default()
+        };
+        let config = options.load()?.config;
+        telemetry::start(&config.log)?;
+        let mut paths = self.paths;
+        if paths.is_empty() {
+            paths.extend(config.plugins);
+            // Trusted versions do not have to be there.
+            let kept = component_dir(&config.data);
+            paths.extend(Some(kept).filter(|kept| kept.is_dir()));
+        }
+        let files = files(paths)?;
+        if files.is_empty() {
+            bail!("there are no plugins to compile; name their files, or directories of them");
+        }
+
+        // A wrong directory would be filled in vain, and could not be restored to any more.
+        if config.sandbox.cache_dir.is_none() && !config.data.is_dir() {
+            let data = config.data.display();
+            bail!("there is no data directory {data}; name the daemon's with --data or --config");
+        }
+        let cache = cache_dir(&config.sandbox, &config.data);
+        let options = SandboxOptions {
+            cache_dir: Some(cache.clone()),
+            ..config.sandbox
+        };
+        let sandbox = Sandbox::with_compiler(options, &Registry::new(), compiler())?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .context("cannot start the runtime")?;
+        let mut compiled = Vec::new();
+        for file in &files {
+            let plugin = runtime.block_on(load(&sandbox, file));
+            writeln!(stdout(), "{}", line(file, &plugin))?;
+            compiled.extend(plugin);
+        }
+
+        let broken = files.len() - compiled.len();
+        if broken > 0 {
+            bail!("{broken} of {} plugins cannot be used", files.len());
+        }
+        // The cache drops the oldest code when it is full.
+        let lost = compiled.iter().filter(|plugin| !sandbox.has_code(plugin));
+        match lost.count() {
+            0 => Ok(()),
+            lost => bail!(
+                "{} has no room for the code of {lost} plugins, or cannot be written; see sandbox.cache_bytes",
+                cache.display()
+            ),
+        }
+    }
+}
+
+/// The plugins at these paths.
+fn files(paths: Vec<PathBuf>) -> anyhow::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for path in paths {
+        if path.is_dir() {
+            let found = plugin_files(&path);
+            files.extend(found.with_context(|| format!("cannot read {}", path.display()))?);
+        } else {
+            files.push(path);
+        }
+    }
+    Ok(files)
+}
+
+async fn load(sandbox: &Arc<Sandbox>, file: &Path) -> anyhow::Result<Plugin> {
+    let component = fs::read(file).context("cannot read it")?;
+    Ok(sandbox.load(component).await?)
+}
+
+/// `powerdns 0.1.0: 2.1 s`, `powerdns 0.1.0: cached`, or the file and what is wrong with it.
+fn line(file: &Path, plugin: &anyhow::Result<Plugin>) -> String {
+    let plugin = match plugin {
+        Ok(plugin) => plugin,
+        Err(error) => return format!("{}: {error:#}", file.display()),
+    };
+    let manifest = plugin.manifest();
+    let time = match plugin.compiled_in() {
+        Some(time) => format!("{:.1} s", time.as_secs_f64()),
+        None => "cached".to_owned(),
+    };
+    format!("{} {}: {time}", manifest.name, manifest.version)
+}
+
+/// Has plugins compiled by this program, in processes of their own.
+pub(crate) fn compiler() -> Compiler {
+    Compiler::new(THIS_PROGRAM, &["plugin", "compiler"])
+}
+
+/// The directory of compiled plugins.
+pub(crate) fn cache_dir(options: &SandboxOptions, data: &Path) -> PathBuf {
+    let own = options.cache_dir.clone();
+    own.unwrap_or_else(|| data.join(PLUGIN_CACHE))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{CommandFactory as _, Parser as _};
+
+    use super::*;
+    use crate::cli::{Cli, Command};
+
+    #[test]
+    fn the_daemon_finds_its_compiler_and_nobody_else_is_told_of_it() {
+        let parsed = Cli::try_parse_from(["portolan", "plugin", "compiler"]).unwrap();
+        let is_compiler = matches!(parsed.command, Command::Plugin(PluginCommand::Compiler));
+        assert!(is_compiler, "{parsed:?}");
+        let mut command = Cli::command();
+        let plugin = command.find_subcommand_mut("plugin").unwrap();
+        let help = plugin.render_help().to_string();
+        assert!(
+            help.contains("compile ") && !help.contains("compiler"),
+            "{help}"
+        );
+    }
+}

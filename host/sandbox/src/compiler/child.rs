@@ -1,0 +1,84 @@
+//! The process that compiles one component.
+
+use std::{
+    fs,
+    io::{self, BufRead as _, Read as _, Write as _},
+    process, thread,
+};
+
+use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
+
+use super::{CODE, Job, MAX_CPU_SECONDS, MAX_MEMORY_BYTES, REFUSED};
+use crate::{SandboxOptions, cache::OwnCode, sandbox::engine};
+
+/// The lowest priority.
+const LAST: i32 = 19;
+
+/// Compiles the component that a [`Compiler`](crate::Compiler) writes to standard input, and writes
+/// the code to standard output. The process has nothing else to do and ends afterwards.
+///
+/// Call this before the process starts threads, because they would keep their priority.
+///
+/// # Errors
+/// If nobody sends a component, or nobody wants the code any more. A component that cannot be compiled
+/// is an answer, not an error.
+pub fn compile_for_parent() -> io::Result<()> {
+    stand_back();
+    let mut head = String::new();
+    let mut input = io::stdin().lock();
+    input.read_line(&mut head)?;
+    let job: Job = serde_json::from_str(&head)?;
+    let mut component = vec![0; job.component_bytes];
+    input.read_exact(&mut component)?;
+    drop(input);
+    thread::Builder::new().spawn(end_with_parent)?;
+
+    // The engine reserves memory for each concurrent call, and there will be none.
+    let options = SandboxOptions {
+        memory_bytes: job.memory_bytes,
+        concurrency: 1,
+        ..SandboxOptions::default()
+    };
+    let compiled = engine(&options).and_then(|engine| OwnCode::compile(&engine, &component));
+    let mut output = io::stdout().lock();
+    match compiled {
+        Ok(code) => {
+            output.write_all(&[CODE])?;
+            output.write_all(code.with_digest())?;
+        }
+        Err(error) => {
+            output.write_all(&[REFUSED])?;
+            write!(output, "{error:#}")?;
+        }
+    }
+    output.flush()
+}
+
+/// Lets all other work go first, and limits what this process can take. A system that does not allow
+/// one of these steps is no reason not to compile.
+fn stand_back() {
+    let _ = nice(LAST);
+    // If memory runs out, this process goes first, too.
+    let _ = fs::write("/proc/self/oom_score_adj", "1000");
+    limit(Resource::Data, MAX_MEMORY_BYTES);
+    limit(Resource::Cpu, MAX_CPU_SECONDS);
+    // A core file would be as large as the memory.
+    limit(Resource::Core, 0);
+}
+
+fn limit(resource: Resource, most: u64) {
+    let before = getrlimit(resource);
+    let current = before.current.unwrap_or(u64::MAX).min(most);
+    let lowered = Rlimit {
+        current: Some(current),
+        ..before
+    };
+    let _ = setrlimit(resource, lowered);
+}
+
+/// The parent writes nothing more, and closes the pipe when it needs no answer. So a daemon that is
+/// killed leaves no compiler behind.
+fn end_with_parent() {
+    let _ = io::copy(&mut io::stdin(), &mut io::sink());
+    process::exit(1)
+}

@@ -1,0 +1,59 @@
+//! The last failure of each function of a plugin, for its operator.
+
+use std::{
+    collections::BTreeMap,
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+use parking_lot::Mutex;
+use serde::Serialize;
+
+use crate::CallSite;
+
+/// The failed calls of one version of a plugin. A new version starts without any.
+#[derive(Default)]
+pub(crate) struct Failures(Mutex<BTreeMap<&'static str, LastFailure>>);
+
+/// The last failed call of one function of a plugin. It failed because the sandbox had to end it or
+/// to reject its result. A provider's own errors are no failures.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct LastFailure {
+    /// The function of the plugin's interface.
+    pub function: &'static str,
+    /// The name of the binding that the call was for.
+    pub binding: String,
+    /// When it failed, in milliseconds since 1970-01-01T00:00:00Z.
+    pub at_ms: u64,
+    /// Why it failed.
+    pub error: String,
+    /// The number of failed calls of this function since the plugin was loaded, for all bindings.
+    pub failures: u64,
+}
+
+impl Failures {
+    pub(crate) fn add(&self, at: &CallSite, error: String) {
+        let since = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        let mut functions = self.0.lock();
+        let before = functions.get(at.function).map_or(0, |last| last.failures);
+        let last = LastFailure {
+            function: at.function,
+            binding: at.binding.clone(),
+            at_ms: u64::try_from(since.as_millis()).unwrap_or(u64::MAX),
+            error,
+            failures: before + 1,
+        };
+        functions.insert(at.function, last);
+    }
+
+    /// The last failure of each function, in the order of their names.
+    pub(crate) fn last(&self) -> Vec<LastFailure> {
+        self.0.lock().values().cloned().collect()
+    }
+
+    /// The number of failed calls of all functions.
+    pub(crate) fn count(&self) -> u64 {
+        self.0.lock().values().map(|last| last.failures).sum()
+    }
+}

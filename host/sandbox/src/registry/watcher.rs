@@ -1,0 +1,136 @@
+//! When to read a plugin directory again.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use notify::{
+    Event, EventKind, RecommendedWatcher, RecursiveMode, Watcher as _, event::ModifyKind,
+};
+use tokio::{sync::Notify, time::timeout};
+
+use super::files::is_plugin;
+
+/// Files are read once none has changed for this long, because copying takes a while.
+const SETTLE: Duration = Duration::from_millis(250);
+
+/// They are read this long after the first change at the latest, so that a file that changes all the
+/// time does not hold up the others.
+const LATEST: Duration = Duration::from_secs(2);
+
+/// They are also read this often without a notification, because not every file system sends them.
+const RESCAN: Duration = Duration::from_secs(15);
+
+/// Hears when the plugins of a directory change.
+pub(super) struct Watcher {
+    stirred: Arc<Notify>,
+    _watcher: Option<RecommendedWatcher>,
+}
+
+impl Watcher {
+    /// Watches `dir`. If that is not possible, only the periodic reading finds changes.
+    pub(super) fn new(dir: &Path) -> Self {
+        let stirred = Arc::new(Notify::new());
+        let heard = {
+            let stirred = stirred.clone();
+            move |event: notify::Result<Event>| {
+                if event.is_ok_and(|event| concerns_plugins(&event)) {
+                    stirred.notify_one();
+                }
+            }
+        };
+        let watcher = notify::recommended_watcher(heard).and_then(|mut watcher| {
+            watcher.watch(dir, RecursiveMode::NonRecursive)?;
+            Ok(watcher)
+        });
+        let watcher = watcher.inspect_err(|error| {
+            tracing::warn!(dir = %dir.display(), %error, every = ?RESCAN, "cannot watch the plugin directory; reading it periodically");
+        });
+        Self {
+            stirred,
+            _watcher: watcher.ok(),
+        }
+    }
+
+    /// Waits until it is time to read the directory.
+    pub(super) async fn due(&self) {
+        if timeout(RESCAN, self.stirred.notified()).await.is_ok() {
+            let settled = async { while timeout(SETTLE, self.stirred.notified()).await.is_ok() {} };
+            let _ = timeout(LATEST, settled).await;
+        }
+    }
+}
+
+/// Whether a plugin file may have changed.
+fn concerns_plugins(event: &Event) -> bool {
+    // A renamed directory can change where links lead: this is how a ConfigMap changes.
+    let is_rename = matches!(event.kind, EventKind::Modify(ModifyKind::Name(_)));
+    if is_rename || event.need_rescan() || event.paths.is_empty() {
+        return true;
+    }
+    // A signature is named after its plugin: `a.wasm.minisig`.
+    let concerns = |path: &PathBuf| is_plugin(path) || is_plugin(&path.with_extension(""));
+    !event.kind.is_access() && event.paths.iter().any(concerns)
+}
+
+#[cfg(test)]
+mod tests {
+    use notify::event::{AccessKind, CreateKind, DataChange, Flag, RenameMode};
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    #[test]
+    fn only_what_may_concern_plugins_is_heard() {
+        let written = EventKind::Modify(ModifyKind::Data(DataChange::Any));
+        let renamed = EventKind::Modify(ModifyKind::Name(RenameMode::To));
+        let at = |kind, path: &str| Event::new(kind).add_path(path.into());
+        for (event, expected) in [
+            (at(written, "/plugins/a.wasm"), true),
+            (at(written, "/plugins/a.wasm.minisig"), true),
+            (at(written, "/plugins/a.log"), false),
+            (at(written, "/plugins/.a.wasm"), false),
+            (
+                at(EventKind::Create(CreateKind::File), "/plugins/notes"),
+                false,
+            ),
+            (
+                at(EventKind::Access(AccessKind::Any), "/plugins/a.wasm"),
+                false,
+            ),
+            (at(renamed, "/plugins/..data"), true),
+            (Event::new(written), true),
+            (Event::new(EventKind::Other).set_flag(Flag::Rescan), true),
+        ] {
+            assert_eq!(concerns_plugins(&event), expected, "{event:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_directory_is_read_all_the_same() {
+        let watcher = Watcher {
+            stirred: Arc::default(),
+            _watcher: None,
+        };
+        let stirred = watcher.stirred.clone();
+        let busy = tokio::spawn(async move {
+            loop {
+                stirred.notify_one();
+                sleep(SETTLE / 2).await;
+            }
+        });
+        let began = Instant::now();
+        watcher.due().await;
+        let waited = began.elapsed();
+        assert!((LATEST..LATEST + SETTLE).contains(&waited), "{waited:?}");
+
+        // Once it is quiet, it is read soon.
+        busy.abort();
+        watcher.stirred.notify_one();
+        let began = Instant::now();
+        watcher.due().await;
+        assert!(began.elapsed() < 2 * SETTLE, "{:?}", began.elapsed());
+    }
+}

@@ -1,0 +1,53 @@
+//! Clusters that are balanced automatically, and the versions of their policies.
+
+use std::collections::BTreeMap;
+
+use portolan_sandbox::Plugin;
+
+use crate::automatic::Automatic;
+use crate::error::ShardsError;
+use crate::shards::Shards;
+
+impl Shards {
+    /// The settings for automatic balancing of all clusters that have it, by `namespace/cluster`, as this
+    /// member knows them.
+    ///
+    /// # Errors
+    /// If a document cannot be read.
+    pub async fn automatics(&self) -> Result<BTreeMap<String, Automatic>, ShardsError> {
+        let mut automatics = BTreeMap::new();
+        for place in self.places().await? {
+            let stored = self.here(&place).await?;
+            if let Some(automatic) = stored.and_then(|it| it.document.automatic) {
+                automatics.insert(format!("{}/{}", place.0, place.1), automatic);
+            }
+        }
+        Ok(automatics)
+    }
+
+    /// Tries a version of a policy for all clusters that it balances automatically. Returns those for which it
+    /// does not work, and why.
+    ///
+    /// # Errors
+    /// If a document cannot be read.
+    pub async fn try_policy(
+        &self,
+        version: &Plugin,
+    ) -> Result<BTreeMap<String, String>, ShardsError> {
+        let mut broken = BTreeMap::new();
+        for (cluster, automatic) in self.automatics().await? {
+            if automatic.policy != version.manifest().name {
+                continue;
+            }
+            let policy = version.policy(&cluster);
+            let tried = match policy.describe().await {
+                Ok(_) => policy.validate(&automatic.settings).await,
+                Err(error) => Err(error),
+            };
+            if let Err(error) = tried {
+                broken.insert(cluster, error.to_string());
+            }
+        }
+        Ok(broken)
+    }
+}
