@@ -12,10 +12,11 @@
 //! * An observation is always a whole zone: a partial read never gets this far.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use portolan_rdata::GENERIC;
 
+use crate::finger::Finger;
 use crate::names::{DomainName, LineCode};
 use crate::plan::{Action, ActionKind, Owned, Plan, Refusal, Situation, Wanted};
 use crate::provider::Caps;
@@ -58,16 +59,19 @@ pub fn admissible(wanted: &Wanted, caps: &Caps) -> Result<(), String> {
 /// Compares and decides. See the module's documentation for the rules.
 pub fn decide(situation: Situation<'_>) -> Plan {
     let mut decision = Decision::new(situation);
+    let mut observed = Finger::new(&situation.observed.sets);
+    let mut owned = Finger::new(situation.owned);
     for wanted in situation.wanted {
-        decision.keep(wanted);
+        let key = &wanted.key;
+        decision.keep(wanted, observed.get(key), owned.get(key));
     }
-    let known: BTreeSet<&RecordKey> = situation.wanted.iter().map(|wanted| &wanted.key).collect();
-    for (key, owned) in situation
-        .owned
-        .iter()
-        .filter(|(key, _)| !known.contains(key))
-    {
-        decision.retire(key, owned);
+    let known = situation.wanted.iter().map(|wanted| (&wanted.key, ()));
+    let known: BTreeMap<&RecordKey, ()> = known.collect();
+    let mut wanted = Finger::new(&known);
+    for (key, owned) in situation.owned {
+        if wanted.get(&key).is_none() {
+            decision.retire(key, owned);
+        }
     }
     decision.withhold_until_settled(|decision| {
         // First settle which sets stay, because that decides which lines lack their default.
@@ -77,11 +81,13 @@ pub fn decide(situation: Situation<'_>) -> Plan {
         });
         decision.withhold_what_lacks_a_default_line();
     });
-    decision.into_plan()
+    decision.into_plan(&known)
 }
 
 struct Decision<'a> {
     situation: Situation<'a>,
+    /// The names that have a CNAME.
+    aliases: HashSet<&'a DomainName>,
     actions: Vec<Action>,
     refused: Vec<Refusal>,
     warnings: Vec<Refusal>,
@@ -91,9 +97,12 @@ struct Decision<'a> {
 
 impl<'a> Decision<'a> {
     fn new(situation: Situation<'a>) -> Self {
+        let cnames = situation.observed.sets.keys();
+        let cnames = cnames.filter(|key| key.rtype.is("CNAME"));
         Self {
             situation,
-            actions: Vec::new(),
+            aliases: cnames.map(|key| &key.name).collect(),
+            actions: Vec::with_capacity(situation.wanted.len()),
             refused: Vec::new(),
             warnings: Vec::new(),
             confirmed: BTreeMap::new(),
@@ -102,15 +111,19 @@ impl<'a> Decision<'a> {
     }
 
     /// Decides on a desired set.
-    fn keep(&mut self, wanted: &'a Wanted) {
+    fn keep(
+        &mut self,
+        wanted: &'a Wanted,
+        observed: Option<&'a RecordSet>,
+        owned: Option<&'a Owned>,
+    ) {
         let key = &wanted.key;
-        let target = match self.target(wanted) {
+        let target = match self.target(wanted, observed) {
             Ok(target) => target,
             Err(reason) => return self.refuse(key, reason),
         };
         self.warn_of_another_ttl(wanted, target);
-        let owned = self.situation.owned.get(key);
-        let Some(observed) = self.situation.observed.sets.get(key) else {
+        let Some(observed) = observed else {
             return self.keep_absent(wanted, target, owned);
         };
         let same = observed.data == target.data;
@@ -157,16 +170,21 @@ impl<'a> Decision<'a> {
     }
 
     /// How the set will read back, or why it cannot be written.
-    fn target(&self, wanted: &'a Wanted) -> Result<&'a RecordSet, String> {
+    fn target(
+        &self,
+        wanted: &'a Wanted,
+        observed: Option<&'a RecordSet>,
+    ) -> Result<&'a RecordSet, String> {
         admissible(wanted, self.situation.caps)?;
-        let standing = wanted.standing(self.situation.observed);
-        let target = match (standing, self.situation.normalized.get(&wanted.key)) {
-            (Some(standing), _) => standing,
-            (None, Some(Ok(target))) => target,
-            (None, Some(Err(error))) => return Err(error.to_string()),
-            (None, None) => {
-                return Err("the provider did not say how it would store this set".to_owned());
-            }
+        let target = match observed.filter(|standing| wanted.is_met_by(standing)) {
+            Some(standing) => standing,
+            None => match self.situation.normalized.get(&wanted.key) {
+                Some(Ok(target)) => target,
+                Some(Err(error)) => return Err(error.to_string()),
+                None => {
+                    return Err("the provider did not say how it would store this set".to_owned());
+                }
+            },
         };
         if target.key != wanted.key {
             return Err(format!("the provider would write {} instead", target.key));
@@ -297,9 +315,11 @@ impl<'a> Decision<'a> {
     /// The existing sets that cannot coexist with `key`: a CNAME is alone on its line (RFC 1034 §3.6.2;
     /// providers with lines check this line by line).
     fn clashing(&self, key: &'a RecordKey) -> impl Iterator<Item = &'a RecordSet> + use<'a> {
-        at_name(&self.situation.observed.sets, &key.name)
-            .map(|(_, set)| set)
-            .filter(move |set| cannot_coexist(key, &set.key))
+        let observed = self.situation.observed;
+        let may_clash = key.rtype.is("CNAME") || self.aliases.contains(&key.name);
+        let beside = may_clash.then(|| at_name(&observed.sets, &key.name));
+        let beside = beside.into_iter().flatten().map(|(_, set)| set);
+        beside.filter(move |set| cannot_coexist(key, &set.key))
     }
 
     /// One refusal can cause another, so this repeats until there is no new one. It ends, because each
@@ -400,18 +420,13 @@ impl<'a> Decision<'a> {
         of_kind.map(|action| action.key.clone()).collect()
     }
 
-    fn into_plan(self) -> Plan {
+    fn into_plan(self, wanted: &BTreeMap<&'a RecordKey, ()>) -> Plan {
         let observed = self.situation.observed;
-        let wanted: BTreeSet<&RecordKey> = self
-            .situation
-            .wanted
-            .iter()
-            .map(|wanted| &wanted.key)
-            .collect();
+        let mut wanted = Finger::new(wanted);
         let unmanaged = observed
             .sets
-            .values()
-            .filter(|set| !wanted.contains(&set.key) && !self.is_ours(set))
+            .iter()
+            .filter(|(key, set)| wanted.get(key).is_none() && !self.is_ours(set))
             .count();
         let needs_default_line = self.situation.caps.features.needs_default_line;
         Plan {

@@ -6,7 +6,8 @@
 //! * `provider`: the port, [`DnsProvider`]; `account`: what connects it.
 //! * `observe`, `normalize`: reading a whole zone, and asking how desired sets will read back, through the
 //!   port.
-//! * `plan` → `decide`: the desired, owned and existing record sets, and what has to change (pure).
+//! * `plan` → `decide`: the desired, owned and existing record sets, and what has to change (pure). `finger`
+//!   looks up their keys in order.
 //! * [`ownership`]: recording which record sets are owned (pure).
 //! * `suite`, `twin`, `fixtures`, with the feature `testing`: what every provider must do, a provider in memory,
 //!   and short texts for record sets.
@@ -17,6 +18,7 @@ mod account;
 mod content;
 mod decide;
 mod family;
+mod finger;
 mod key_part;
 mod names;
 mod normalize;

@@ -3,11 +3,14 @@
 //! Every name is absolute, in lower case and A-label form, without the trailing dot, which is how
 //! the plugins' contract writes names too.
 
+use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::fmt;
-use std::sync::Arc;
 
+use arcstr::{ArcStr, literal};
 use portolan_rdata::one_name;
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::family::Family;
 
@@ -20,17 +23,27 @@ const MAX_SET_ID: usize = 128;
 const MAX_TYPE: usize = 32;
 const MAX_BINDING: usize = 63;
 
-/// Defines a string type whose values have passed `$parse`. It is cheap to clone, and a string in JSON.
+/// A text in JSON. It is copied only if it has escapes.
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct Written<'a>(#[serde(borrow)] Cow<'a, str>);
+
+/// Defines a string type whose values have passed `$parse`. It is cheap to clone, and a string in JSON. The
+/// `$common` values, in canonical form, are part of the program: parsing one does not allocate.
 macro_rules! checked_text {
-    ($(#[$doc:meta])* $name:ident, $parse:path) => {
+    ($(#[$doc:meta])* $name:ident, $parse:path $(, $common:literal)*) => {
         $(#[$doc])*
-        #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        #[serde(try_from = "String", into = "String")]
-        pub struct $name(Arc<str>);
+        #[derive(Debug, Clone, PartialEq, Eq, Hash)]
+        pub struct $name(ArcStr);
 
         impl $name {
             /// Checks the text and converts it to its canonical form; the error is a sentence for the user.
             pub fn parse(text: &str) -> Result<Self, String> {
+                $(
+                    if text == $common {
+                        return Ok(Self(literal!($common)));
+                    }
+                )*
                 $parse(text).map(|text| Self(text.into()))
             }
 
@@ -40,22 +53,44 @@ macro_rules! checked_text {
             }
         }
 
-        impl TryFrom<String> for $name {
-            type Error = String;
-            fn try_from(text: String) -> Result<Self, String> {
-                Self::parse(&text)
+        impl Ord for $name {
+            fn cmp(&self, other: &Self) -> Ordering {
+                // Most equal texts are clones of one another.
+                match ArcStr::ptr_eq(&self.0, &other.0) {
+                    true => Ordering::Equal,
+                    false => self.as_str().cmp(other.as_str()),
+                }
+            }
+        }
+
+        impl PartialOrd for $name {
+            fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+                Some(self.cmp(other))
+            }
+        }
+
+        impl Serialize for $name {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.serialize_str(self.as_str())
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let text = Written::deserialize(deserializer)?;
+                Self::parse(&text.0).map_err(D::Error::custom)
             }
         }
 
         impl From<$name> for String {
             fn from(value: $name) -> String {
-                value.0.as_ref().to_owned()
+                value.as_str().to_owned()
             }
         }
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(&self.0)
+                f.write_str(self.as_str())
             }
         }
     };
@@ -71,15 +106,15 @@ checked_text! {
 }
 checked_text! {
     /// A record type in upper case: `A`, `AAAA`, `CNAME`, or a provider's own.
-    RecordType, record_type
+    RecordType, record_type, "A", "AAAA", "CNAME", "TXT"
 }
 checked_text! {
     /// A line's code: `default`, `CT`, `CU`, `CMCC`, `CNEdu`, `OverSea`, or a provider's own.
-    LineCode, line_code
+    LineCode, line_code, "default", "CT", "CU", "CMCC", "CNEdu", "OverSea"
 }
 checked_text! {
     /// Distinguishes several sets of one name, type and line; usually empty.
-    SetId, set_id
+    SetId, set_id, ""
 }
 checked_text! {
     /// An operator's name for a provider account.
@@ -134,17 +169,20 @@ impl DomainName {
 impl RecordType {
     /// The type whose records hold addresses of this family.
     pub fn of_family(family: Family) -> Self {
-        Self(family.record_type().into())
+        Self(match family {
+            Family::Ipv4 => literal!("A"),
+            Family::Ipv6 => literal!("AAAA"),
+        })
     }
 
     /// Sorts before all types; no record has it.
     pub(crate) fn least() -> Self {
-        Self("".into())
+        Self(ArcStr::new())
     }
 
     /// The type TXT.
     pub fn txt() -> Self {
-        Self("TXT".into())
+        Self(literal!("TXT"))
     }
 
     /// Whether this is the type called `name`.
@@ -186,7 +224,7 @@ impl LineCode {
 
     /// The line that answers all clients that no other line answers.
     pub fn default_line() -> Self {
-        Self("default".into())
+        Self(literal!("default"))
     }
 
     /// Whether this is the line `default`.
@@ -198,7 +236,7 @@ impl LineCode {
 impl SetId {
     /// The id of a set that is the only one of its name, type and line.
     pub fn none() -> Self {
-        Self("".into())
+        Self(ArcStr::new())
     }
 
     /// Whether this is the empty id.

@@ -1,6 +1,7 @@
 //! Asking a provider how desired record sets will read back.
 
 use crate::decide::admissible;
+use crate::finger::Finger;
 use crate::names::ZoneName;
 use crate::observe::Observation;
 use crate::plan::{Normalized, Wanted};
@@ -19,9 +20,14 @@ pub async fn normalize(
     wanted: &[Wanted],
     observed: &Observation,
 ) -> Result<Normalized, ProviderError> {
+    let mut standing = Finger::new(&observed.sets);
     let sets: Vec<RecordSet> = wanted
         .iter()
-        .filter(|wanted| wanted.standing(observed).is_none() && admissible(wanted, caps).is_ok())
+        .filter(move |wanted| {
+            let standing = standing.get(&wanted.key);
+            let is_met = standing.is_some_and(|standing| wanted.is_met_by(standing));
+            !is_met && admissible(wanted, caps).is_ok()
+        })
         .map(Wanted::to_set)
         .collect();
     if sets.is_empty() {

@@ -1,5 +1,6 @@
 //! Reading a whole zone, page by page, through the port.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashSet};
 
 use crate::names::{DomainName, ZoneName};
@@ -46,10 +47,12 @@ pub async fn observe(
                     set.key.name
                 ));
             }
-            let key = set.key.clone();
-            if observation.sets.insert(set.key.clone(), set).is_some() {
-                return broken(format!("the provider read {key} twice"));
-            }
+            match observation.sets.entry(set.key.clone()) {
+                Entry::Vacant(free) => free.insert(set),
+                Entry::Occupied(taken) => {
+                    return broken(format!("the provider read {} twice", taken.key()));
+                }
+            };
         }
         match page.next {
             // One or two may be somebody's mistake. If there are more of them than sets, this is another

@@ -25,7 +25,8 @@ pub fn intend(owned: &mut Ownership, action: &Action, now_ms: u64) {
     if action.kind == ActionKind::None {
         return;
     }
-    let mut entry = owned.remove(&action.key).unwrap_or_default();
+    let standing = owned.entry(action.key.clone()).or_default();
+    let mut entry = std::mem::take(standing);
     let contents = |set: &Option<RecordSet>| -> Vec<String> {
         let values = set.iter().flat_map(|set| &set.data.values);
         values.map(|value| value.content.clone()).collect()
@@ -47,7 +48,7 @@ pub fn intend(owned: &mut Ownership, action: &Action, now_ms: u64) {
     }
     entry.pending.extend(contents(&action.after));
     entry.at_ms = now_ms;
-    owned.insert(action.key.clone(), entry);
+    *standing = entry;
 }
 
 /// Records the result of an action. One that failed, was stale or has an unknown outcome stays an intent,

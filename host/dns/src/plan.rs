@@ -38,11 +38,10 @@ impl Wanted {
         RecordSet::wanted(self.key.clone(), data)
     }
 
-    /// The existing set, if it is exactly as desired.
-    pub(crate) fn standing<'a>(&self, observed: &'a Observation) -> Option<&'a RecordSet> {
-        let standing = observed.sets.get(&self.key)?;
+    /// Whether the existing set is exactly as desired.
+    pub(crate) fn is_met_by(&self, standing: &RecordSet) -> bool {
         let data = &standing.data;
-        (data.ttl == self.ttl.seconds() && data.values == self.values).then_some(standing)
+        data.ttl == self.ttl.seconds() && data.values == self.values
     }
 }
 

@@ -158,8 +158,7 @@ impl RecordSet {
 
 /// Whether the two sets would be on one line of one name, and exactly one of them is a CNAME.
 pub fn cannot_coexist(one: &RecordKey, other: &RecordKey) -> bool {
-    one.name == other.name
+    one.rtype.is("CNAME") != other.rtype.is("CNAME")
+        && one.name == other.name
         && one.line == other.line
-        && one.rtype != other.rtype
-        && (one.rtype.is("CNAME") || other.rtype.is("CNAME"))
 }

@@ -4,6 +4,7 @@
 //! are not known, the existing record sets are kept.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::net::IpAddr;
 
 use portolan_dns::{
@@ -221,23 +222,27 @@ impl Composition<'_> {
     }
 
     fn want(&mut self, served: &Served, key: RecordKey, values: Vec<RecordValue>, why: String) {
-        if self.wanted.contains_key(&key) {
-            let reason = format!(
-                "the service {} has this record set, but so does another service or the zone's own \
-                 list of records: remove it there, or delete the service",
-                served.service.name
-            );
-            self.out.refused.push(Refusal { key, reason });
-            return;
-        }
+        let free = match self.wanted.entry(key) {
+            Entry::Vacant(free) => free,
+            Entry::Occupied(taken) => {
+                let reason = format!(
+                    "the service {} has this record set, but so does another service or the zone's \
+                     own list of records: remove it there, or delete the service",
+                    served.service.name
+                );
+                let key = taken.key().clone();
+                self.out.refused.push(Refusal { key, reason });
+                return;
+            }
+        };
         let wanted = Wanted {
-            key: key.clone(),
+            key: free.key().clone(),
             ttl: served.service.ttl,
             values,
             adopt: served.service.adopt,
             why: Some(why),
         };
-        self.wanted.insert(key, wanted);
+        free.insert(wanted);
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct Standing {
     pub(crate) modified: Option<Revision>,
 }
 
-/// The record sets at the names that a transaction changes.
+/// The record sets that a transaction changes, and those that exclude one of them.
 pub(crate) type Sets = BTreeMap<RecordKey, Standing>;
 
 /// The handle of one version of a record set: the revision that wrote it.
@@ -82,7 +82,7 @@ pub(crate) fn decide(
 
 /// Whether two record sets of a name exclude each other: one is a CNAME and they are on the same
 /// line. A delegation counts for all lines.
-fn clash(one: &RecordKey, other: &RecordKey) -> bool {
+pub(crate) fn clash(one: &RecordKey, other: &RecordKey) -> bool {
     let cuts = one.rtype.is("NS") || other.rtype.is("NS");
     one != other
         && (one.line == other.line || cuts)

@@ -72,10 +72,10 @@ impl SetDocument {
         }
     }
 
-    pub(crate) fn data(&self) -> RecordData {
+    pub(crate) fn into_data(self) -> RecordData {
         RecordData {
             ttl: self.ttl,
-            values: self.values.clone(),
+            values: self.values,
         }
     }
 }
@@ -113,18 +113,27 @@ pub(crate) fn set_key(zone: &ZoneName, key: &RecordKey) -> String {
 
 /// The zone and the record set that a key of a [`SetDocument`] names.
 pub(crate) fn set_of(key: &str) -> Option<(ZoneName, RecordKey)> {
+    let (zone, _) = key.strip_prefix(SETS)?.split_once('/')?;
+    let zone = ZoneName::parse(&from_key_part(zone)).ok()?;
+    Some((zone, set_near(key, None)?))
+}
+
+/// The record set that a key of a [`SetDocument`] names. If it is at the name `near`, it shares
+/// that name, which costs less than parsing it again.
+pub(crate) fn set_near(key: &str, near: Option<&DomainName>) -> Option<RecordKey> {
     let parts = key.strip_prefix(SETS)?.split('/').map(from_key_part);
-    let parts: Vec<_> = parts.collect();
-    let [zone, name, rtype, line, set_id] = parts.as_slice() else {
-        return None;
-    };
+    let mut parts = parts.skip(1);
+    let name = parts.next()?;
     let key = RecordKey {
-        name: DomainName::parse(name).ok()?,
-        rtype: RecordType::parse(rtype).ok()?,
-        line: LineCode::parse(line).ok()?,
-        set_id: SetId::parse(set_id).ok()?,
+        name: match near.filter(|near| near.as_str() == name) {
+            Some(near) => near.clone(),
+            None => DomainName::parse(&name).ok()?,
+        },
+        rtype: RecordType::parse(&parts.next()?).ok()?,
+        line: LineCode::parse(&parts.next()?).ok()?,
+        set_id: SetId::parse(&parts.next()?).ok()?,
     };
-    Some((ZoneName::parse(zone).ok()?, key))
+    parts.next().is_none().then_some(key)
 }
 
 #[cfg(test)]

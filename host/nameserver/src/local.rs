@@ -1,6 +1,6 @@
 //! The provider `local`: the zones of the embedded DNS server, in the store.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use portolan_consensus::documents::{
 use portolan_consensus::{Consistency, Error, Key, Member, Record, Revision, Scan, Space, Txn};
 use portolan_dns::{
     Caps, Change, DnsProvider, DomainName, Features, Line, LineCode, Outcome, PerItem,
-    ProviderError, RecordPage, RecordSet, RecordType, Zone, ZoneName, ZonePage,
+    ProviderError, RecordKey, RecordPage, RecordSet, RecordType, Zone, ZoneName, ZonePage,
 };
 
 use crate::apply::{self, MAX_VALUES, Sets, Standing};
@@ -80,25 +80,20 @@ impl Local {
 
     /// Makes sure that the zone exists and matches the settings; writes only if something differs.
     /// A zone is created the first time a binding uses it.
-    async fn ensure(
-        &self,
-        zone: &ZoneName,
-        consistency: Consistency,
-    ) -> Result<Stored<ZoneDocument>, Failed> {
+    async fn ensure(&self, zone: &ZoneName) -> Result<Stored<ZoneDocument>, Failed> {
         let authority = self.settings.authority(zone).map_err(Failed::Settings)?;
-        until_settled(|| self.ensure_once(zone, &authority, consistency)).await
+        until_settled(|| self.ensure_once(zone, &authority)).await
     }
 
     async fn ensure_once(
         &self,
         zone: &ZoneName,
         authority: &Authority,
-        consistency: Consistency,
     ) -> Result<Stored<ZoneDocument>, Failed> {
         let key = zone_key(zone);
         let standing = self
             .documents
-            .load::<ZoneDocument>(&key, consistency)
+            .load::<ZoneDocument>(&key, Consistency::Linearizable)
             .await?;
         let least = self.settings.serial.map(Serial);
         let is_behind = |serial: Serial| least.is_some_and(|least| least.is_after(serial));
@@ -144,7 +139,7 @@ impl Local {
         zone: &ZoneName,
         changes: &[Change],
     ) -> Result<PerItem<Outcome>, Failed> {
-        let stored = self.ensure(zone, Consistency::Linearizable).await?;
+        let stored = self.ensure(zone).await?;
         // This read is not older than the zone, which the same member has read before. If it is
         // newer, the zone is newer too, and the guard fails.
         let before = self.standing(zone, changes).await?;
@@ -169,23 +164,31 @@ impl Local {
         Ok(outcomes)
     }
 
-    /// All record sets at the names that `changes` mention.
+    /// The record sets that `changes` mention, and those that exclude one of them.
     async fn standing(&self, zone: &ZoneName, changes: &[Change]) -> Result<Sets, Failed> {
-        let names: BTreeSet<&DomainName> = changes.iter().map(|change| &change.key.name).collect();
+        let mut mentioned: BTreeMap<&DomainName, Vec<&RecordKey>> = BTreeMap::new();
+        for Change { key, .. } in changes {
+            mentioned.entry(&key.name).or_default().push(key);
+        }
         let mut sets = Sets::new();
-        for name in names {
+        for (name, mentioned) in mentioned {
             let scan = Scan::prefix(sets_at(zone, name));
             let page = self
                 .member
                 .scan(Space::Steering, scan, Consistency::Stale)
                 .await?;
             for (key, record) in &page.items {
-                if let Some(set) = read_set(key, record)? {
+                let Some(set) = documents::set_near(key, Some(name)) else {
+                    continue;
+                };
+                let matters = |it: &&RecordKey| **it == set || apply::clash(it, &set);
+                if mentioned.iter().any(matters) {
+                    let document: SetDocument = decode(key, &record.value)?;
                     let standing = Standing {
-                        data: set.data,
+                        data: document.into_data(),
                         modified: Some(record.modified),
                     };
-                    sets.insert(set.key, standing);
+                    sets.insert(set, standing);
                 }
             }
         }
@@ -229,13 +232,18 @@ fn write(zone: &ZoneName, before: &Sets, after: &Sets) -> Txn {
     txn
 }
 
-/// None if the key names no record set; no such key is ever written.
-fn read_set(key: &Key, record: &Record) -> Result<Option<RecordSet>, DocumentError> {
-    let Some((_, set)) = documents::set_of(key) else {
+/// None if the key names no record set; no such key is ever written. `near` is the name that it
+/// probably has.
+fn read_set(
+    key: &Key,
+    record: &Record,
+    near: Option<&DomainName>,
+) -> Result<Option<RecordSet>, DocumentError> {
+    let Some(set) = documents::set_near(key, near) else {
         return Ok(None);
     };
     let document: SetDocument = decode(key, &record.value)?;
-    let mut set = RecordSet::wanted(set, document.data());
+    let mut set = RecordSet::wanted(set, document.into_data());
     set.handle = apply::handle(record.modified);
     Ok(Some(set))
 }
@@ -339,12 +347,10 @@ impl DnsProvider for Local {
         name: Option<&DomainName>,
         cursor: Option<&str>,
     ) -> Result<RecordPage, ProviderError> {
-        // Names are read in great numbers, after the zone as a whole.
-        let consistency = match name {
-            Some(_) => Consistency::Stale,
-            None => Consistency::Linearizable,
-        };
-        self.ensure(zone, consistency).await?;
+        // Names are read in great numbers, and only after the zone as a whole.
+        if name.is_none() {
+            self.ensure(zone).await?;
+        }
         let scan = Scan {
             prefix: name.map_or_else(|| sets_of(zone), |name| sets_at(zone, name)),
             after: cursor.map(Arc::from),
@@ -356,9 +362,11 @@ impl DnsProvider for Local {
             .scan(Space::Steering, scan, Consistency::Stale)
             .await
             .map_err(store_failed)?;
-        let mut sets = Vec::with_capacity(page.items.len());
+        let mut sets: Vec<RecordSet> = Vec::with_capacity(page.items.len());
         for (key, record) in &page.items {
-            sets.extend(read_set(key, record).map_err(Failed::Store)?);
+            let near = sets.last().map(|set| &set.key.name).or(name);
+            let set = read_set(key, record, near).map_err(Failed::Store)?;
+            sets.extend(set);
         }
         let last = page.items.last().map(|(key, _)| key.to_string());
         Ok(RecordPage {

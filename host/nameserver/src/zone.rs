@@ -141,13 +141,13 @@ impl Zone {
             ttl: document.ttl,
             values: values?,
         };
-        self.remove(key)?;
         if set.values.is_empty() {
-            return Ok(());
+            return self.remove(key);
         }
         let name = LowerName::from(wire::name(key.name.as_str())?);
-        let node = self.nodes.entry(name).or_default();
-        Arc::make_mut(node).sets.push(set);
+        let node = Arc::make_mut(self.nodes.entry(name).or_default());
+        node.sets.retain(|other| other.key != *key);
+        node.sets.push(set);
         Ok(())
     }
 

@@ -110,11 +110,13 @@ pub(crate) struct OwnedSets {
     sets: Vec<OwnedSet>,
 }
 
+/// A key and the fields of [`Owned`]. With `flatten`, reading them would take several times as long.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct OwnedSet {
     key: RecordKey,
-    #[serde(flatten)]
-    owned: Owned,
+    last: Option<RecordData>,
+    pending: BTreeSet<String>,
+    at_ms: u64,
 }
 
 impl OwnedSets {
@@ -125,7 +127,9 @@ impl OwnedSets {
     ) -> Option<Self> {
         let sets = owned.map(|(key, owned)| OwnedSet {
             key: key.clone(),
-            owned: owned.clone(),
+            last: owned.last.clone(),
+            pending: owned.pending.clone(),
+            at_ms: owned.at_ms,
         });
         let sets: Vec<OwnedSet> = sets.collect();
         let place = place.clone();
@@ -148,30 +152,29 @@ impl OwnedSets {
     }
 
     /// The ownership at `place`: certain if the record sets were written there, in doubt otherwise.
-    pub(crate) fn at(&self, place: &Place) -> Ownership {
+    pub(crate) fn at(self, place: &Place) -> Ownership {
         let certain = self.place == *place;
-        self.sets
-            .iter()
-            .map(|set| {
-                let owned = set.owned.clone();
-                (
-                    set.key.clone(),
-                    if certain { owned } else { owned.in_doubt() },
-                )
-            })
-            .collect()
+        let sets = self.sets.into_iter().map(|set| {
+            let owned = Owned {
+                last: set.last,
+                pending: set.pending,
+                at_ms: set.at_ms,
+            };
+            (set.key, if certain { owned } else { owned.in_doubt() })
+        });
+        sets.collect()
     }
 
     /// Applies a change that a site made without the group, if it followed our last write. The record set is
     /// then still owned.
     pub(crate) fn follow(&mut self, change: &HistoryEntry) {
         let set = self.sets.iter_mut().find(|set| set.key == change.key);
-        if let Some(OwnedSet { owned, .. }) = set
-            && owned.last.is_some()
-            && owned.last == change.before
+        if let Some(set) = set
+            && set.last.is_some()
+            && set.last == change.before
             && change.after.is_some()
         {
-            owned.last.clone_from(&change.after);
+            set.last.clone_from(&change.after);
         }
     }
 
@@ -321,7 +324,7 @@ mod tests {
                 after: Some(data(after)),
                 reason: "survivor mode".into(),
             });
-            owned.at(&place)[&key].last.clone()
+            owned.clone().at(&place)[&key].last.clone()
         };
         assert_eq!(change("192.0.2.1", "192.0.2.2"), Some(data("192.0.2.2")));
         // The group has written since.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use portolan_consensus::documents::{Stored, encode};
 use portolan_consensus::{MemberId, Revision, Space, Txn, Worker, now_ms};
-use portolan_dns::SiteCode;
+use portolan_dns::{LineCode, SiteCode};
 use portolan_health::{TargetState, Verdict, Votes};
 use portolan_lines::targets::{Target, TargetId};
 use portolan_lines::{Move, Owners, Service, SiteState, Target as ServiceTarget, assign, moves};
@@ -91,13 +91,11 @@ impl Steering {
         let states: Vec<SiteState> = sites
             .map(|site| SiteState::of(site.intent, outlook.site(site)))
             .collect();
-        let mut owned = BTreeMap::new();
+        let mut owned: BTreeMap<(&SiteCode, &LineCode), i64> = BTreeMap::new();
         for owners in world.owners.values() {
             for (line, families) in &owners.document.lines {
                 for code in families.values().flat_map(|owner| &owner.sites) {
-                    *owned
-                        .entry((code.to_string(), line.to_string()))
-                        .or_default() += 1;
+                    *owned.entry((code, line)).or_default() += 1;
                 }
             }
         }
@@ -293,7 +291,7 @@ fn sentence(moved: &Move) -> String {
 
 #[cfg(test)]
 mod tests {
-    use portolan_dns::{Family, LineCode};
+    use portolan_dns::Family;
     use serde_json::json;
 
     use super::*;

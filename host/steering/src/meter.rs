@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use portolan_alerts::Delivery;
-use portolan_dns::{BindingName, ZoneName};
+use portolan_dns::{BindingName, LineCode, SiteCode, ZoneName};
 use portolan_lines::SiteState;
 use prometheus::{
     GaugeVec, HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry,
@@ -181,7 +181,11 @@ impl Meter {
     }
 
     /// Sets how many sites are in which state, and how many lines each site serves.
-    pub(crate) fn sites(&self, states: &[SiteState], owned: &BTreeMap<(String, String), i64>) {
+    pub(crate) fn sites(
+        &self,
+        states: &[SiteState],
+        owned: &BTreeMap<(&SiteCode, &LineCode), i64>,
+    ) {
         for state in SiteState::ALL {
             let count = states.iter().filter(|it| **it == state).count();
             self.sites
@@ -190,7 +194,8 @@ impl Meter {
         }
         self.lines.reset();
         for ((site, line), count) in owned {
-            self.lines.with_label_values(&[site, line]).set(*count);
+            let labels = [site.as_str(), line.as_str()];
+            self.lines.with_label_values(&labels).set(*count);
         }
     }
 

@@ -1,8 +1,8 @@
 //! The part of a zone that a round or a plan is about.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_dns::DomainName;
+use portolan_dns::{DomainName, RecordKey, at_name};
 
 /// The part of a zone that a round or a plan is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +29,17 @@ impl Scope {
         }
         parts.push(Self::Names(names));
         parts
+    }
+
+    /// The entries of a map that belong to it.
+    pub(crate) fn entries<'a, T>(
+        &'a self,
+        map: &'a BTreeMap<RecordKey, T>,
+    ) -> Box<dyn Iterator<Item = (&'a RecordKey, &'a T)> + 'a> {
+        match self {
+            Self::Zone => Box::new(map.iter()),
+            Self::Names(names) => Box::new(names.iter().flat_map(move |name| at_name(map, name))),
+        }
     }
 
     /// Whether a name belongs to it.

@@ -218,13 +218,19 @@ impl Steering {
         for (at, piece) in services_at.iter() {
             names.extend(piece.services.iter().map(|name| (at, name)));
         }
+        let (world, consistency) = (self.world(), Consistency::Stale);
         let mut services = Vec::with_capacity(names.len());
         for (at, name) in names {
-            let service = self.load_service(name, Consistency::Stale).await?;
-            let owners = self.load_owners(name, Consistency::Stale).await?;
+            let (service_key, owners_key) = (keys::service(name), keys::owners(name));
+            let known = world.services.get(name.as_str());
+            let service = self.store.load_or_copy(&service_key, known, consistency);
+            let service = service.await?;
+            let known = world.owners.get(name.as_str());
+            let owners = self.store.load_or_copy(&owners_key, known, consistency);
+            let owners = owners.await?;
             basis.others.entry(at.clone()).or_default().extend([
-                (keys::service(name), revision_of(&service)),
-                (keys::owners(name), revision_of(&owners)),
+                (service_key, revision_of(&service)),
+                (owners_key, revision_of(&owners)),
             ]);
             let Some(service) = service.map(|stored| stored.document) else {
                 continue;
@@ -315,11 +321,16 @@ async fn observe_scope(
     let Scope::Names(names) = scope else {
         return observe(provider, zone, None, max_pages).await;
     };
-    let mut all = Observation::default();
+    let (mut sets, mut foreign) = (Vec::new(), 0);
     for name in names {
         let observed = observe(provider, zone, Some(name), max_pages).await?;
-        all.sets.extend(observed.sets);
-        all.foreign += observed.foreign;
+        sets.extend(observed.sets);
+        foreign += observed.foreign;
     }
-    Ok(all)
+    Ok(Observation {
+        // Made at once from what is in order already, a map costs the least.
+        sets: sets.into_iter().collect(),
+        foreign,
+        ..Observation::default()
+    })
 }

@@ -189,11 +189,16 @@ impl ZoneMemory {
             .filter(|it| it.is_waiting())
             .map(|it| &it.key)
             .collect();
-        self.tried.retain(|key, tried| {
+        let is_over = |key: &RecordKey, tried: &Tried| {
             let same = |target: &Option<&RecordData>| *target == tried.target.as_ref();
-            let stays = waiting.contains(key) || targets.get(key).is_some_and(same);
-            stays || !scope.has(&key.name)
-        });
+            !waiting.contains(key) && !targets.get(key).is_some_and(same)
+        };
+        let over = scope.entries(&self.tried);
+        let over = over.filter(|(key, tried)| is_over(key, tried));
+        let over: Vec<RecordKey> = over.map(|(key, _)| key.clone()).collect();
+        for key in &over {
+            self.tried.remove(key);
+        }
         let waits = |key: &RecordKey| {
             let tried = self.tried.get(key)?;
             (tried.not_before > now).then(|| tried.reason.clone())

@@ -1,0 +1,45 @@
+//! Looks up many keys of a sorted map.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Range;
+use std::iter::Peekable;
+
+/// Remembers where the last key was found. If the next one follows it in the map, one comparison finds it
+/// instead of a search. The desired, existing and owned record sets of a zone have nearly the same keys.
+pub(crate) struct Finger<'a, K, V> {
+    map: &'a BTreeMap<K, V>,
+    next: Peekable<Range<'a, K, V>>,
+}
+
+impl<'a, K: Ord, V> Finger<'a, K, V> {
+    pub(crate) fn new(map: &'a BTreeMap<K, V>) -> Self {
+        Self {
+            map,
+            next: map.range::<K, _>(..).peekable(),
+        }
+    }
+
+    /// Like [`BTreeMap::get`].
+    pub(crate) fn get(&mut self, key: &K) -> Option<&'a V> {
+        if let Some((_, value)) = self.next.next_if(|(at, _)| *at == key) {
+            return Some(value);
+        }
+        self.next = self.map.range::<K, _>(key..).peekable();
+        let found = self.next.next_if(|(at, _)| *at == key);
+        found.map(|(_, value)| value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_found_in_any_order() {
+        let map: BTreeMap<u32, u32> = [1, 2, 4, 5].map(|key| (key, 10 * key)).into();
+        let mut finger = Finger::new(&map);
+        for key in [1, 2, 3, 4, 5, 6, 2, 4, 0, 1, 1] {
+            assert_eq!(finger.get(&key), map.get(&key), "{key}");
+        }
+    }
+}
