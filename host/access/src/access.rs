@@ -101,6 +101,11 @@ impl Access {
         self.lets_all_in
     }
 
+    /// Whether clients without credentials may read the status page and the badge.
+    pub fn has_public_status(&self) -> bool {
+        self.lets_all_in || self.options.public_status
+    }
+
     /// Who sends a request. A token counts before a certificate.
     ///
     /// # Errors

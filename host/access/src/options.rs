@@ -15,6 +15,8 @@ const SHORTEST: usize = 32;
 pub struct AccessOptions {
     /// Requires credentials even where anybody would be let in: on loopback, or with `insecure`.
     pub required: bool,
+    /// Lets clients without credentials read the status page and the badge, and why the member is not ready.
+    pub public_status: bool,
     /// A file with a token of an administrator, for this member alone.
     pub admin_token_file: Option<PathBuf>,
     /// How many changes the audit keeps, and as many refused requests.
@@ -27,6 +29,7 @@ impl Default for AccessOptions {
     fn default() -> Self {
         Self {
             required: false,
+            public_status: false,
             admin_token_file: None,
             audit_keep: 10_000,
             limits: LimitOptions::default(),

@@ -65,6 +65,8 @@ impl Guard {
         template: &'static str,
         methods: &Methods,
     ) -> Self {
+        let is_public = methods.can_be_public && state.access.has_public_status();
+        let scope = if is_public { Scope::Public } else { scope };
         let item = match scope {
             Scope::Keys => Item::Key,
             _ if methods.has_zone_query => Item::ZoneQuery,

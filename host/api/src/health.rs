@@ -1,14 +1,17 @@
 //! Liveness, readiness and the front page.
+//!
+//! Probes have no token, so everybody gets the HTTP status. The details are for those who may read the status.
 
 use std::sync::Arc;
 
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse, Response};
-use http::{HeaderMap, StatusCode};
-use portolan_access::LoginError;
+use http::StatusCode;
+use portolan_access::{Access, LoginError, Scope, Target, Verb};
 use serde::Serialize;
 
 use crate::accept::Accept;
+use crate::identity::{Client, identify};
 use crate::{ApiError, ApiState, json};
 
 #[derive(Serialize)]
@@ -32,9 +35,19 @@ struct Ready {
 }
 
 /// `GET /readyz`: 200 if the member knows a leader and has caught up with it, otherwise 503 with the reason.
-pub(crate) async fn readyz(State(state): State<Arc<ApiState>>) -> Result<Response, ApiError> {
-    let not_ready =
-        |reason: String| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", reason);
+pub(crate) async fn readyz(
+    State(state): State<Arc<ApiState>>,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let has_details = may_read_details(&state.access, request).await?;
+    let not_ready = |reason: String| {
+        let reason = match has_details {
+            true => reason,
+            false => "this member is not ready; clients that may read the status get the reason"
+                .to_owned(),
+        };
+        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", reason)
+    };
     let ready = state.member.ready().await;
     ready.map_err(|reason| not_ready(reason.to_string()))?;
     if !state.access.is_ready() {
@@ -42,17 +55,45 @@ pub(crate) async fn readyz(State(state): State<Arc<ApiState>>) -> Result<Respons
     }
     let ready = Ready {
         status: "ready",
-        warnings: state.member.mix_ups(),
+        warnings: match has_details {
+            true => state.member.mix_ups(),
+            false => Vec::new(),
+        },
     };
     Ok(json::answer(StatusCode::OK, &ready))
 }
 
+/// Whether the client of a public route may read the status.
+async fn may_read_details(access: &Access, request: Request) -> Result<bool, ApiError> {
+    if access.has_public_status() {
+        return Ok(true);
+    }
+    let address = Client::of(request.extensions())?.address;
+    match identify(access, &request) {
+        Ok(identity) => Ok(identity.may(Scope::Status, Verb::Read, Target::All).is_ok()),
+        Err(error) => {
+            // The answer tells whether a token is right, so guesses are as slow here as anywhere.
+            if let Some(address) = address.filter(|_| error.is_guess()) {
+                access.slow_down(address).await?;
+            }
+            Ok(false)
+        }
+    }
+}
+
 /// `GET /` and `GET /v1`: the version and the member's id, as a page for browsers and as a line of text for
 /// other clients.
-pub(crate) async fn root(State(state): State<Arc<ApiState>>, headers: HeaderMap) -> Response {
+pub(crate) async fn root(
+    State(state): State<Arc<ApiState>>,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let is_browser = Accept::of(request.headers()).named("text/html") > 0.0;
+    if !may_read_details(&state.access, request).await? {
+        return Ok("portolan\n".into_response());
+    }
     let version = env!("CARGO_PKG_VERSION");
     let id = state.member.id();
-    if Accept::of(&headers).named("text/html") > 0.0 {
+    Ok(if is_browser {
         Html(format!(
             "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Portolan</title>\
              <h1>Portolan {version}</h1><p>Member {id}. \
@@ -62,5 +103,5 @@ pub(crate) async fn root(State(state): State<Arc<ApiState>>, headers: HeaderMap)
         .into_response()
     } else {
         format!("portolan {version}, member {id}\n").into_response()
-    }
+    })
 }

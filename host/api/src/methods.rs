@@ -16,6 +16,8 @@ pub(crate) struct Methods {
     pub(crate) verbs: Vec<(Method, Verb)>,
     /// Whether the query selects a zone: `?zone=example.com`.
     pub(crate) has_zone_query: bool,
+    /// Whether `access.public_status` opens the route to everybody.
+    pub(crate) can_be_public: bool,
 }
 
 impl Methods {
@@ -24,6 +26,7 @@ impl Methods {
             handlers: MethodRouter::new(),
             verbs: Vec::new(),
             has_zone_query: false,
+            can_be_public: false,
         }
     }
 
@@ -32,6 +35,12 @@ impl Methods {
         if let Some((_, verb)) = self.verbs.last_mut() {
             *verb = Verb::Read;
         }
+        self
+    }
+
+    /// The option `access.public_status` opens the route to everybody.
+    pub(crate) fn that_can_be_public(mut self) -> Self {
+        self.can_be_public = true;
         self
     }
 

@@ -90,8 +90,16 @@ fn table() -> Routes {
         .add("/", Scope::Public, get(health::root))
         .add("/v1", Scope::Public, get(health::root))
         .add("/v1/", Scope::Public, get(health::root))
-        .add("/v1/badge", Scope::Public, get(v1::badge))
-        .add("/v1/status", Scope::Public, get(v1::status))
+        .add(
+            "/v1/badge",
+            Scope::Status,
+            get(v1::badge).that_can_be_public(),
+        )
+        .add(
+            "/v1/status",
+            Scope::Status,
+            get(v1::status).that_can_be_public(),
+        )
         // Public, because their handlers check the secret in the request.
         .add(
             "/v1/getClusterInfo",

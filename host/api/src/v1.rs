@@ -1,7 +1,7 @@
 //! The contract `/v1` of DNS nodes: what monitors and other nodes ask, and what they push.
 //!
 //! The two calls for programs always answer HTTP 200 and report the result in `statusCode`; both require this
-//! member's secret. The two pages are public, so they show nothing secret.
+//! member's secret. The two pages can be made public, so they show nothing secret.
 
 mod badge;
 mod escape;

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use axum::body::Body;
 use axum::response::Response;
 use http::{Method, Request};
-use portolan_access::{BUILT_IN, LimitOptions, NewToken, Scope, Verb};
+use portolan_access::{AccessOptions, BUILT_IN, LimitOptions, NewToken, Scope, Verb};
+use portolan_consensus::StartMode;
 use serde_json::{Value, json};
 
 use super::{Daemon, text};
@@ -17,8 +18,8 @@ const TABLE: &str = "
 GET    /                                                      - metrics reader operator admin
 GET    /v1                                                    - metrics reader operator admin
 GET    /v1/                                                   - metrics reader operator admin
-GET    /v1/badge                                              - metrics reader operator admin
-GET    /v1/status                                             - metrics reader operator admin
+GET    /v1/badge                                              reader operator admin
+GET    /v1/status                                             reader operator admin
 POST   /v1/getClusterInfo                                     - metrics reader operator admin
 POST   /v1/updateClusterInfo                                  - metrics reader operator admin
 GET    /healthz                                               - metrics reader operator admin
@@ -254,6 +255,35 @@ fn what_changes_something_is_a_write_and_the_rest_reads() {
             is_native && scope == Scope::Public,
             "{template} is public"
         );
+    }
+}
+
+#[tokio::test]
+async fn probes_learn_nothing_but_the_state_unless_the_status_is_public() {
+    const TOKEN: &str = "a-token-of-the-administrator-in-a-file";
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, TOKEN).unwrap();
+    for public_status in [false, true] {
+        let options = AccessOptions {
+            required: true,
+            public_status,
+            admin_token_file: Some(file.path().to_owned()),
+            ..AccessOptions::default()
+        };
+        let standby = Daemon::start_in(StartMode::Standby, None, options).await;
+        let reason = standby.member.ready().await.unwrap_err().to_string();
+        for (token, is_told) in [("", public_status), (TOKEN, true)] {
+            let (status, body) = text(standby.with(token, "GET", "/readyz", "").await).await;
+            let body: Value = serde_json::from_str(&body).unwrap();
+            assert_eq!((status, body["error"]["message"] == reason), (503, is_told));
+            let (status, body) = text(standby.with(token, "GET", "/v1", "").await).await;
+            assert_eq!((status, body.contains("member")), (200, is_told));
+            for page in ["/v1/status", "/v1/badge"] {
+                let status = standby.status(token, "GET", page, "").await;
+                assert_eq!(status != 401, is_told, "{page}");
+            }
+        }
+        standby.member.shutdown().await.unwrap();
     }
 }
 
