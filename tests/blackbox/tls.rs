@@ -25,6 +25,8 @@ use tokio_rustls::client::TlsStream;
 
 use crate::access::{Ran, ran};
 
+mod operators;
+
 /// The host of the network that belongs to nobody of the group.
 const STRANGER: u8 = 3;
 

@@ -20,7 +20,7 @@ use crate::ApiState;
 use crate::json::Json;
 use crate::trouble::group::{Report, Reports, Row};
 use crate::trouble::plugins::PluginFact;
-use crate::trouble::{Kind, Trouble, clusters, dns, group, plugins, profile, workers};
+use crate::trouble::{Kind, Trouble, certificate, clusters, dns, group, plugins, profile, workers};
 
 /// The topic under which members ask one another for reports.
 const TOPIC: &str = "status";
@@ -133,11 +133,12 @@ pub(crate) async fn report(state: &ApiState) -> Report {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         features: member.versions().features,
         group_features: member.feature_level().level,
-        certificate_until_ms: member.certified_until_ms(),
+        certificate_until_ms: member.certificate().map(|it| it.expires_ms),
         timing: Some(member.timing()),
         troubles: plugins::failed(member.id(), &installed)
             .into_iter()
             .chain(mix_ups)
+            .chain(certificate::trouble(member))
             .chain(disk)
             .chain(failing)
             .chain(backup)

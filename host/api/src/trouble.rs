@@ -4,6 +4,7 @@
 //! [`Kind`], and a message where it is found.
 
 pub(crate) mod alarms;
+pub(crate) mod certificate;
 pub(crate) mod clusters;
 pub(crate) mod dns;
 pub(crate) mod gauges;
@@ -87,6 +88,8 @@ kinds! {
     MemberMixUp = "member-mix-up",
     /// The members are too far apart for the timing of their Raft profile, or do not have the same.
     RaftProfile = "raft-profile",
+    /// The certificate that a member presents to the others ends soon, or they refuse it.
+    MemberCertificate = "member-certificate",
     /// A member's data directory is gone, or cannot be written.
     Disk = "disk",
     /// A worker of the leader has failed for 30 s or more.

@@ -27,6 +27,7 @@ pub enum TlsCommand {
 
 #[derive(Debug, Deserialize)]
 struct Certificates {
+    name: String,
     authorities: Vec<Authority>,
     members: Vec<Certificate>,
     waits_for: Vec<u64>,
@@ -101,6 +102,10 @@ fn text(certificates: &Certificates, width: Option<u16>) -> String {
         members,
         width,
     ));
+    let name = &certificates.name;
+    text.push_str(&format!(
+        "\n\nNames in a member's certificate: {name}, member-ID.{name}"
+    ));
     if !certificates.waits_for.is_empty() {
         let ids: Vec<String> = certificates.waits_for.iter().map(u64::to_string).collect();
         let waits = format!("\n\nThe rotation waits for members: {}", ids.join(", "));
@@ -118,6 +123,7 @@ mod tests {
     #[test]
     fn a_rotation_shows_whom_it_waits_for() {
         let certificates: Certificates = from_value(json!({
+            "name": "00ff.portolan.internal",
             "authorities": [
                 {"fingerprint": "sha256:aa", "expires_ms": 0, "issues": true},
                 {"fingerprint": "sha256:bb", "expires_ms": 0, "issues": false}
@@ -138,6 +144,8 @@ sha256:bb  1970-01-01T00:00:00.000Z
 MEMBER  CERTIFIED BY  EXPIRES
 1       sha256:aa     1970-01-01T00:00:00.000Z
 2
+
+Names in a member's certificate: 00ff.portolan.internal, member-ID.00ff.portolan.internal
 
 The rotation waits for members: 2";
         assert_eq!(text(&certificates, None), expected);

@@ -57,7 +57,7 @@ pub struct Config {
     pub insecure: bool,
     /// Who is let in.
     pub access: AccessOptions,
-    /// The operator's certificates for the API.
+    /// The operator's certificates.
     pub tls: TlsFiles,
     /// What is written to stderr.
     pub log: LogOptions,
@@ -137,9 +137,7 @@ impl Config {
         }
         self.start_mode()?;
         self.host_names()?;
-        if self.tls.certificate.is_some() != self.tls.key.is_some() {
-            return Err(ConfigError::HalfACertificate);
-        }
+        self.check_tls()?;
         if self.id == Some(0) {
             return Err(ConfigError::IdZero);
         }
@@ -154,6 +152,18 @@ impl Config {
             reason: error.to_string(),
         })?;
         Ok(())
+    }
+
+    fn check_tls(&self) -> Result<(), ConfigError> {
+        let tls = &self.tls;
+        if tls.certificate.is_some() != tls.key.is_some() {
+            return Err(ConfigError::HalfACertificate);
+        }
+        match (&tls.member_certificate, &tls.member_key, &tls.member_ca) {
+            (_, _, Some(_)) if self.lets_all_in() => Err(ConfigError::MembersInClear),
+            (None, None, _) | (Some(_), Some(_), Some(_)) => Ok(()),
+            _ => Err(ConfigError::HalfAMemberCertificate),
+        }
     }
 
     /// What to do with an empty data directory.
@@ -289,6 +299,15 @@ pub enum ConfigError {
     /// Only one of `tls.certificate` and `tls.key`.
     #[error("tls.certificate and tls.key belong together: set both, or neither to use the group's")]
     HalfACertificate,
+    /// A member's certificate without its key or its authority.
+    #[error("tls.member_certificate and tls.member_key belong together, and need tls.member_ca")]
+    HalfAMemberCertificate,
+    /// Certificates for members that present none.
+    #[error(
+        "tls.member_ca has no effect, because members speak in clear on loopback and with `insecure`: \
+         set access.required = true, too"
+    )]
+    MembersInClear,
     /// Both `contract.secret` and `contract.secret_file` are set.
     #[error(
         "contract.secret and contract.secret_file exclude one another: keep the file, and take the secret \

@@ -19,6 +19,19 @@ pub enum TlsError {
     /// rustls refuses the configuration.
     #[error("cannot set up TLS: {0}")]
     Setup(String),
+    /// Members with the same authorities would refuse the operator's certificate of this one.
+    #[error(
+        "other members would refuse tls.member_certificate ({reason}). An authority in tls.member_ca must \
+         issue it for servers and clients, with the DNS names {member} and {group}"
+    )]
+    Unfit {
+        /// The name of the member.
+        member: String,
+        /// The name of its group.
+        group: String,
+        /// What is wrong with it.
+        reason: String,
+    },
     /// One of the operator's files cannot be used.
     #[error("{option} = \"{}\": {reason}", path.display())]
     File {

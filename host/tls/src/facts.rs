@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use x509_parser::extensions::GeneralName;
-use x509_parser::prelude::{FromDer as _, X509Certificate};
+use x509_parser::prelude::{ASN1Time, FromDer as _, X509Certificate};
 
 use crate::TlsError;
 
@@ -14,6 +14,8 @@ pub struct Facts {
     pub common_name: Option<String>,
     /// The DNS names and IP addresses that it is valid for, in their order.
     pub names: Vec<String>,
+    /// The beginning of its validity, in milliseconds since 1970.
+    pub begins_ms: u64,
     /// The end of its validity, in milliseconds since 1970.
     pub expires_ms: u64,
 }
@@ -38,11 +40,16 @@ impl Facts {
             Some(names) => names.value.general_names.iter().filter_map(text).collect(),
             None => Vec::new(),
         };
-        let expires_s = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0);
+        let ms = |time: ASN1Time| {
+            u64::try_from(time.timestamp())
+                .unwrap_or(0)
+                .saturating_mul(1_000)
+        };
         Ok(Self {
             common_name,
             names,
-            expires_ms: expires_s.saturating_mul(1_000),
+            begins_ms: ms(parsed.validity().not_before),
+            expires_ms: ms(parsed.validity().not_after),
         })
     }
 }

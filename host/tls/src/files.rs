@@ -1,6 +1,7 @@
-//! The operator's own certificates for the API, as PEM files.
+//! The operator's own certificates, as PEM files.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,7 @@ use zeroize::Zeroizing;
 
 use crate::{Identity, TlsError, read_certificates};
 
-/// Where the operator's certificates are. Without them, the API presents the group's.
+/// Where the operator's certificates are. Without them, a member presents the group's.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TlsFiles {
@@ -18,14 +19,45 @@ pub struct TlsFiles {
     pub key: Option<PathBuf>,
     /// The authorities of clients that present a certificate themselves.
     pub client_ca: Option<PathBuf>,
+    /// The certificate that other members see, followed by those above it.
+    pub member_certificate: Option<PathBuf>,
+    /// Its private key.
+    pub member_key: Option<PathBuf>,
+    /// The authorities of other members.
+    pub member_ca: Option<PathBuf>,
 }
 
 /// The text of the files: equal texts need no new configuration.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 pub struct OperatorPem {
-    certificate: Option<Vec<u8>>,
-    key: Option<Zeroizing<Vec<u8>>>,
-    client_ca: Option<Vec<u8>>,
+    /// For clients of the API.
+    pub clients: PemSet,
+    /// For other members.
+    pub members: PemSet,
+}
+
+/// The text of the files for one kind of connection.
+#[derive(PartialEq, Eq)]
+pub struct PemSet {
+    certificate: Option<PemFile>,
+    key: Option<PemFile>,
+    ca: Option<PemFile>,
+}
+
+#[derive(PartialEq, Eq)]
+struct PemFile {
+    option: &'static str,
+    path: PathBuf,
+    text: Zeroizing<Vec<u8>>,
+}
+
+/// What one end of a connection presents, and whom it trusts.
+#[derive(Debug, Clone, Default)]
+pub struct CertificateSet {
+    /// What it presents.
+    pub identity: Option<Arc<Identity>>,
+    /// The authorities that it trusts.
+    pub authorities: Vec<CertificateDer<'static>>,
 }
 
 impl TlsFiles {
@@ -34,41 +66,55 @@ impl TlsFiles {
     /// # Errors
     /// The option and the file that cannot be read.
     pub fn read(&self) -> Result<OperatorPem, TlsError> {
-        let read = |option, path: &Option<PathBuf>| match path {
-            None => Ok(None),
-            Some(path) => std::fs::read(path)
-                .map(Some)
-                .map_err(|error| wrong(option, path, &error)),
+        let read = |option, path: &Option<PathBuf>| {
+            let file = path.as_deref().map(|path| PemFile::read(option, path));
+            file.transpose()
         };
         Ok(OperatorPem {
-            certificate: read("tls.certificate", &self.certificate)?,
-            key: read("tls.key", &self.key)?.map(Zeroizing::new),
-            client_ca: read("tls.client_ca", &self.client_ca)?,
+            clients: PemSet {
+                certificate: read("tls.certificate", &self.certificate)?,
+                key: read("tls.key", &self.key)?,
+                ca: read("tls.client_ca", &self.client_ca)?,
+            },
+            members: PemSet {
+                certificate: read("tls.member_certificate", &self.member_certificate)?,
+                key: read("tls.member_key", &self.member_key)?,
+                ca: read("tls.member_ca", &self.member_ca)?,
+            },
         })
     }
+}
 
-    /// The identity in the files, if they name one, and the authorities of clients.
+impl PemSet {
+    /// The certificates in the files.
     ///
     /// # Errors
     /// The option and the file that is damaged, also when certificate and key do not belong together.
-    pub fn parse(
-        &self,
-        pem: &OperatorPem,
-    ) -> Result<(Option<Identity>, Vec<CertificateDer<'static>>), TlsError> {
-        let identity = match (&pem.certificate, &pem.key, &self.certificate) {
-            (Some(chain), Some(key), Some(path)) => {
-                let identity = Identity::from_pem(chain, key);
-                Some(identity.map_err(|error| wrong("tls.certificate", path, &error))?)
-            }
-            _ => None,
-        };
-        let client_ca = match (&pem.client_ca, &self.client_ca) {
-            (Some(text), Some(path)) => {
-                read_certificates(text).map_err(|error| wrong("tls.client_ca", path, &error))?
-            }
-            _ => Vec::new(),
-        };
-        Ok((identity, client_ca))
+    pub fn parse(&self) -> Result<CertificateSet, TlsError> {
+        let mut set = CertificateSet::default();
+        if let (Some(chain), Some(key)) = (&self.certificate, &self.key) {
+            let identity = chain.parse(|chain| Identity::from_pem(chain, &key.text))?;
+            set.identity = Some(Arc::new(identity));
+        }
+        if let Some(ca) = &self.ca {
+            set.authorities = ca.parse(read_certificates)?;
+        }
+        Ok(set)
+    }
+}
+
+impl PemFile {
+    fn read(option: &'static str, path: &Path) -> Result<Self, TlsError> {
+        let text = std::fs::read(path).map_err(|error| wrong(option, path, &error))?;
+        Ok(Self {
+            option,
+            path: path.to_owned(),
+            text: Zeroizing::new(text),
+        })
+    }
+
+    fn parse<T>(&self, parse: impl FnOnce(&[u8]) -> Result<T, TlsError>) -> Result<T, TlsError> {
+        parse(&self.text).map_err(|error| wrong(self.option, &self.path, &error))
     }
 }
 
@@ -94,17 +140,17 @@ mod tests {
         let files = TlsFiles {
             certificate: Some(path("chain.pem")),
             key: Some(path("key.pem")),
-            client_ca: None,
+            ..TlsFiles::default()
         };
         let pem = files.read().unwrap();
-        let (identity, client_ca) = files.parse(&pem).unwrap();
-        assert_eq!(identity.unwrap().certificate(), one.certificate());
-        assert!(client_ca.is_empty());
+        let set = pem.clients.parse().unwrap();
+        assert_eq!(set.identity.unwrap().certificate(), one.certificate());
+        assert!(set.authorities.is_empty());
 
         std::fs::write(path("key.pem"), other.key_pem().as_bytes()).unwrap();
         let changed = files.read().unwrap();
         assert!(changed != pem);
-        let error = files.parse(&changed).unwrap_err().to_string();
+        let error = changed.clients.parse().unwrap_err().to_string();
         assert!(
             error.contains("tls.certificate") && error.contains("chain.pem"),
             "{error}"

@@ -74,6 +74,11 @@ impl Identity {
         &self.chain[0]
     }
 
+    /// The certificates above its own.
+    pub(crate) fn above(&self) -> &[CertificateDer<'static>] {
+        &self.chain[1..]
+    }
+
     /// The certificate of the authority that issued it; none if it is self-signed.
     pub fn issuer(&self) -> Option<Fingerprint> {
         self.chain.get(1).map(|issuer| Fingerprint::of(issuer))

@@ -2,7 +2,8 @@
 //!
 //! An [`Authority`] belongs to one group and issues an [`Identity`] to each member. [`MemberTls`] is the
 //! protocol between members: both sides must present a certificate of a trusted authority. The API has a
-//! configuration of its own ([`for_clients`]), with the group's certificate or the operator's ([`TlsFiles`]).
+//! configuration of its own ([`for_clients`]). For both, the operator's certificates ([`TlsFiles`]) can take
+//! the place of the group's; [`Credentials`] has those in force.
 //! Who is not in the group yet trusts a single certificate by its [`Fingerprint`] ([`pinned`]).
 //!
 //! The crate opens no sockets, and reads no files but the operator's.
@@ -11,6 +12,7 @@
 
 mod authority;
 mod clients;
+mod credentials;
 mod error;
 mod facts;
 mod files;
@@ -29,9 +31,10 @@ use rustls::crypto::{CryptoProvider, ring};
 
 pub use authority::{Authority, MEMBER_LIFETIME};
 pub use clients::for_clients;
+pub use credentials::Credentials;
 pub use error::TlsError;
 pub use facts::Facts;
-pub use files::{OperatorPem, TlsFiles};
+pub use files::{CertificateSet, OperatorPem, PemSet, TlsFiles};
 pub use fingerprint::Fingerprint;
 pub use identity::Identity;
 pub use members::{MEMBER_ALPN, MemberTls};

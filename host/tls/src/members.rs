@@ -70,11 +70,18 @@ impl MemberTls {
 
     /// Whether a caller that presented this chain would be accepted now.
     pub fn accepts(&self, chain: &[CertificateDer<'_>]) -> bool {
-        let Some((own, above)) = chain.split_first() else {
-            return false;
-        };
+        let chain = chain.split_first();
+        chain.is_some_and(|(own, above)| self.verify(own, above).is_ok())
+    }
+
+    /// Verifies a caller's certificate with those above it.
+    pub(crate) fn verify(
+        &self,
+        own: &CertificateDer<'_>,
+        above: &[CertificateDer<'_>],
+    ) -> Result<(), rustls::Error> {
         let now = UnixTime::now();
-        self.verifier.verify_client_cert(own, above, now).is_ok()
+        self.verifier.verify_client_cert(own, above, now).map(drop)
     }
 }
 

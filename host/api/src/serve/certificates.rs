@@ -1,11 +1,11 @@
-//! The certificates that clients of the API see: the operator's if there are any, otherwise the group's.
+//! The certificates of the listener: the operator's if there are any, otherwise the group's.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::RwLock;
 use portolan_consensus::Tls;
-use portolan_tls::{OperatorPem, TlsError, TlsFiles, for_clients, is_between_members};
+use portolan_tls::{OperatorPem, PemSet, TlsError, TlsFiles, for_clients, is_between_members};
 use rustls::ServerConfig;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
@@ -34,7 +34,8 @@ impl Certificates {
     /// The option and the file that is missing or damaged.
     pub fn open(group: Tls, files: TlsFiles) -> Result<Self, TlsError> {
         let pem = files.read()?;
-        let config = configure(&group, &files, &pem)?;
+        let config = configure(&group, &pem.clients)?;
+        group.use_operators(pem.members.parse()?)?;
         Ok(Self {
             group,
             files,
@@ -80,24 +81,40 @@ impl Certificates {
     /// Returns whether the files have changed.
     fn reload(&self) -> Result<bool, TlsError> {
         let pem = self.files.read()?;
-        if pem == self.used.read().pem {
+        let mut used = self.used.write();
+        if pem == used.pem {
             return Ok(false);
         }
-        let config = configure(&self.group, &self.files, &pem)?;
-        *self.used.write() = Used { pem, config };
-        Ok(true)
+        // Damaged files for clients do not hold back those for members, nor the other way round.
+        let clients = used.set_clients(&self.group, pem.clients);
+        let members = used.set_members(&self.group, pem.members);
+        clients.and(members).map(|()| true)
     }
 }
 
-fn configure(
-    group: &Tls,
-    files: &TlsFiles,
-    pem: &OperatorPem,
-) -> Result<Arc<ServerConfig>, TlsError> {
-    let (operator, client_ca) = files.parse(pem)?;
-    let operator = operator.map(|identity| identity.certified()).transpose()?;
+impl Used {
+    fn set_clients(&mut self, group: &Tls, pem: PemSet) -> Result<(), TlsError> {
+        if pem != self.pem.clients {
+            self.config = configure(group, &pem)?;
+            self.pem.clients = pem;
+        }
+        Ok(())
+    }
+
+    fn set_members(&mut self, group: &Tls, pem: PemSet) -> Result<(), TlsError> {
+        if pem != self.pem.members {
+            group.use_operators(pem.parse()?)?;
+            self.pem.members = pem;
+        }
+        Ok(())
+    }
+}
+
+fn configure(group: &Tls, pem: &PemSet) -> Result<Arc<ServerConfig>, TlsError> {
+    let set = pem.parse()?;
+    let operator = set.identity.map(|it| it.certified()).transpose()?;
     let group = group.clone();
-    let config = for_clients(Arc::new(Presented { group, operator }), &client_ca)?;
+    let config = for_clients(Arc::new(Presented { group, operator }), &set.authorities)?;
     Ok(Arc::new(config))
 }
 
@@ -132,7 +149,7 @@ mod tests {
         let files = TlsFiles {
             certificate: Some(path("chain.pem")),
             key: Some(path("key.pem")),
-            client_ca: None,
+            ..TlsFiles::default()
         };
         assert!(Certificates::open(Tls::default(), files.clone()).is_err());
         let write = |identity: &Identity| {

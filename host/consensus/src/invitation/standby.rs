@@ -36,7 +36,7 @@ pub(crate) fn offer(group: &Group) -> Result<(), StartError> {
         }
         return Ok(());
     }
-    let credentials = group.tls.credentials();
+    let credentials = &group.tls.credentials().group;
     let Some(identity) = &credentials.identity else {
         return Ok(());
     };

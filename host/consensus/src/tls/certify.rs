@@ -46,7 +46,7 @@ impl Group {
         };
         let trusted = authorities.certificates();
         let names = self.names(cluster);
-        let current = self.tls.credentials();
+        let current = &self.tls.credentials().group;
         let good = current
             .identity
             .as_ref()

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_tls::{Identity, MemberTls, TlsError};
+use portolan_tls::{CertificateSet, Credentials, Identity, MemberTls, TlsError};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
@@ -40,16 +40,6 @@ pub struct TlsOptions {
 struct Shared {
     options: TlsOptions,
     current: watch::Sender<Arc<Credentials>>,
-}
-
-/// What is in force at one moment.
-#[derive(Default)]
-pub(crate) struct Credentials {
-    pub identity: Option<Arc<Identity>>,
-    /// The authorities of the group; none until the member has a certificate of the group.
-    pub authorities: Vec<CertificateDer<'static>>,
-    certified: Option<Arc<CertifiedKey>>,
-    members: Option<Arc<MemberTls>>,
 }
 
 impl Tls {
@@ -108,18 +98,35 @@ impl Tls {
         identity: Arc<Identity>,
         authorities: Vec<CertificateDer<'static>>,
     ) -> Result<(), TlsError> {
-        let members = match authorities.is_empty() {
-            true => None,
-            false => Some(Arc::new(MemberTls::new(&identity, &authorities)?)),
-        };
-        let credentials = Credentials {
-            certified: Some(identity.certified()?),
+        let group = CertificateSet {
             identity: Some(identity),
             authorities,
-            members,
         };
-        self.0.current.send_replace(Arc::new(credentials));
-        Ok(())
+        self.replace(|current| Credentials::new(group, current.operator.clone()))
+    }
+
+    /// Uses the operator's certificates between members from now on.
+    ///
+    /// # Errors
+    /// When other members would refuse them. The ones before stay in use.
+    pub fn use_operators(&self, operator: CertificateSet) -> Result<(), TlsError> {
+        self.replace(|current| {
+            let next = Credentials::new(current.group.clone(), operator)?;
+            next.check().map(|()| next)
+        })
+    }
+
+    /// In one step, because the group's certificates and the operator's can change at the same time.
+    fn replace(
+        &self,
+        next: impl FnOnce(&Credentials) -> Result<Credentials, TlsError>,
+    ) -> Result<(), TlsError> {
+        let mut replaced = Ok(());
+        self.0.current.send_if_modified(|current| {
+            replaced = next(current).map(|next| *current = Arc::new(next));
+            replaced.is_ok()
+        });
+        replaced
     }
 
     /// Returns when a caller that presented this chain is no longer accepted: it has expired, or its

@@ -44,8 +44,9 @@ pub(crate) fn renew(group: &Group, state: &State) {
 }
 
 /// Refuses a member that could reach nobody: it has to call others over TLS, and has no certificate. It would wait for
-/// ever, because only a leader founds an authority.
+/// ever, because only a leader founds an authority. Or it has one of the operator that they would refuse.
 pub(crate) fn check(group: &Group) -> Result<(), StartError> {
+    group.tls.credentials().check()?;
     let can_call = group.tls.members().is_some() || group.tls.is_clear(&group.advertise);
     match can_call || group.peers().is_empty() {
         true => Ok(()),
@@ -227,7 +228,7 @@ async fn all_reports(member: &Member) -> Result<BTreeMap<MemberId, Option<Report
 
 /// Reports this member's certificate, if it has changed.
 async fn report(member: &Member) -> Result<(), DocumentError> {
-    let credentials = member.group().tls.credentials();
+    let credentials = &member.group().tls.credentials().group;
     let Some(identity) = &credentials.identity else {
         return Ok(());
     };

@@ -1,7 +1,7 @@
 //! The group's certificates for its operator, and the rotation of the authority.
 
 use portolan_store::{Consistency, MemberId};
-use portolan_tls::{Facts, Fingerprint, write_certificates};
+use portolan_tls::{Facts, Fingerprint, TlsError, group_name, write_certificates};
 use serde::Serialize;
 
 use super::error::TrustError;
@@ -12,6 +12,8 @@ use crate::tls::authorities::Authorities;
 /// The certificates of a group.
 #[derive(Debug, Clone, Serialize)]
 pub struct TlsView {
+    /// The DNS name in the certificates of all members. Each one also has `member-<id>.<name>`.
+    pub name: String,
     /// Those that members trust, oldest first. There are two during a rotation.
     pub authorities: Vec<AuthorityView>,
     /// The members' certificates.
@@ -50,12 +52,17 @@ impl Member {
         self.group().tls.url(addr)
     }
 
-    /// The end of this member's own certificate, in milliseconds since 1970; none until the group has certified it.
-    pub fn certified_until_ms(&self) -> Option<u64> {
-        let credentials = self.group().tls.credentials();
-        let identity = credentials.identity.as_ref();
-        let identity = identity.filter(|identity| identity.issuer().is_some())?;
-        Some(Facts::of(identity.certificate()).ok()?.expires_ms)
+    /// The certificate that this member presents to the others; none until the group has certified it.
+    pub fn certificate(&self) -> Option<Facts> {
+        self.group().tls.credentials().presented()
+    }
+
+    /// Checks the operator's certificate of this member, if it has one.
+    ///
+    /// # Errors
+    /// Why other members refuse it.
+    pub fn check_certificate(&self) -> Result<(), TlsError> {
+        self.group().tls.credentials().check()
     }
 
     /// The certificates of the group.
@@ -75,6 +82,7 @@ impl Member {
             }
         });
         Ok(TlsView {
+            name: group_name(&authorities.cluster.to_string()),
             authorities: views.collect(),
             waits_for: match authorities.is_rotating() {
                 true => authorities.waits_for(&reports),

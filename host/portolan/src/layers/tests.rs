@@ -234,6 +234,8 @@ fn rules_among_options_are_kept() {
             "one invitation and nothing else",
         ),
         ("[tls]\nkey = \"key.pem\"", "belong together"),
+        ("[tls]\nmember_key = \"key.pem\"", "need tls.member_ca"),
+        ("[tls]\nmember_ca = \"ca.pem\"", "access.required"),
         (
             "plugins_require_signature = true",
             "`portolan plugin keygen`",
