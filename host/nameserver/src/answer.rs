@@ -1,10 +1,10 @@
-//! Decides the answer to a question. Pure: it depends only on the picture and the client's line.
+//! Decides the answer to a question. Pure: it depends only on the catalog and the client's line.
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{LowerName, Name, RData, Record, RecordType};
 use portolan_dns::LineCode;
 
-use crate::picture::Picture;
+use crate::catalog::Catalog;
 use crate::zone::{Apex, Found, Node, Zone};
 
 /// The most CNAMEs to follow within a zone. The resolver continues a longer chain.
@@ -64,9 +64,9 @@ impl Answer {
 }
 
 /// Answers a question.
-pub(crate) fn answer(picture: &Picture, question: &Question<'_>) -> Answer {
+pub(crate) fn answer(catalog: &Catalog, question: &Question<'_>) -> Answer {
     let name = LowerName::new(question.name);
-    let Some((zone, apex)) = picture.authority(&name, question.rtype) else {
+    let Some((zone, apex)) = catalog.authority(&name, question.rtype) else {
         return Answer::error(ResponseCode::Refused);
     };
     let answer = Answer {
@@ -75,7 +75,7 @@ pub(crate) fn answer(picture: &Picture, question: &Question<'_>) -> Answer {
         ..Answer::error(ResponseCode::NoError)
     };
     let search = Search {
-        picture,
+        catalog,
         zone,
         apex,
         question,
@@ -92,7 +92,7 @@ enum Step {
 }
 
 struct Search<'a> {
-    picture: &'a Picture,
+    catalog: &'a Catalog,
     zone: &'a Zone,
     apex: &'a Apex,
     question: &'a Question<'a>,
@@ -120,7 +120,7 @@ impl Search<'_> {
 
     /// Whether this zone is the closest served zone for a name.
     fn is_in_this_zone(&self, name: &LowerName) -> bool {
-        let authority = self.picture.authority(name, self.question.rtype);
+        let authority = self.catalog.authority(name, self.question.rtype);
         authority.is_some_and(|(_, apex)| apex.origin == self.apex.origin)
     }
 

@@ -8,34 +8,34 @@ use portolan_consensus::{Consistency, Event, Member, Revision, Scan, Space, Watc
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::catalog::Catalog;
 use crate::documents::ALL;
 use crate::meter::Meter;
-use crate::picture::Picture;
 
-/// The current picture. Receivers read it without waiting and are notified of each new one.
-pub(crate) type Pictures = watch::Sender<Arc<Picture>>;
+/// The current catalog. Receivers read it without waiting and are notified of each new one.
+pub(crate) type Catalogs = watch::Sender<Arc<Catalog>>;
 
 /// Reads all zones from this member's copy of the store.
 pub(crate) async fn read(
     member: &Member,
-) -> Result<(Picture, Revision), portolan_consensus::Error> {
+) -> Result<(Catalog, Revision), portolan_consensus::Error> {
     let scan = Scan::prefix(ALL);
     let page = member
         .scan(Space::Steering, scan, Consistency::Stale)
         .await?;
-    let mut picture = Picture::default();
+    let mut catalog = Catalog::default();
     for (key, record) in &page.items {
-        if let Err(error) = picture.take(key, Some(record)) {
+        if let Err(error) = catalog.take(key, Some(record)) {
             tracing::error!(%error, "a dns document in the store is ignored");
         }
     }
-    Ok((picture, page.revision))
+    Ok((catalog, page.revision))
 }
 
 /// Follows the store from `revision` on, until `shutdown`.
 pub(crate) async fn follow(
     member: &Member,
-    pictures: &Pictures,
+    catalogs: &Catalogs,
     meter: &Meter,
     mut revision: Revision,
     shutdown: &CancellationToken,
@@ -44,53 +44,53 @@ pub(crate) async fn follow(
         let mut watch = member.watch(Space::Steering, ALL, revision);
         let ended = tokio::select! {
             () = shutdown.cancelled() => return,
-            ended = take_changes(&mut watch, pictures, meter) => ended,
+            ended = take_changes(&mut watch, catalogs, meter) => ended,
         };
         if ended == WatchError::Closed {
             return;
         }
         // A local read fails only during shutdown.
-        let Ok((picture, read)) = self::read(member).await else {
+        let Ok((catalog, read)) = self::read(member).await else {
             return;
         };
         revision = read;
-        show(picture, pictures, meter);
+        show(catalog, catalogs, meter);
     }
 }
 
-async fn take_changes(watch: &mut Watch, pictures: &Pictures, meter: &Meter) -> WatchError {
+async fn take_changes(watch: &mut Watch, catalogs: &Catalogs, meter: &Meter) -> WatchError {
     loop {
         let mut next = match watch.next().await {
             Ok(event) => Some(event),
             Err(ended) => return ended,
         };
-        let mut picture = Picture::clone(&pictures.borrow());
+        let mut catalog = Catalog::clone(&catalogs.borrow());
         let mut revision = None;
-        // All waiting events together make one new picture. Events of one transaction arrive
-        // together, so no picture shows part of a transaction.
+        // All waiting events together make one new catalog. Events of one transaction arrive
+        // together, so no catalog shows part of a transaction.
         while let Some(event) = next {
             if revision.is_some_and(|revision| revision != event.revision) {
-                show(picture.clone(), pictures, meter);
+                show(catalog.clone(), catalogs, meter);
             }
             revision = Some(event.revision);
-            take(&mut picture, &event);
+            take(&mut catalog, &event);
             next = match watch.next().now_or_never() {
                 Some(Ok(event)) => Some(event),
                 // The next call returns the error again.
                 Some(Err(_)) | None => None,
             };
         }
-        show(picture, pictures, meter);
+        show(catalog, catalogs, meter);
     }
 }
 
-fn take(picture: &mut Picture, event: &Event) {
-    if let Err(error) = picture.take(&event.key, event.record.as_ref()) {
+fn take(catalog: &mut Catalog, event: &Event) {
+    if let Err(error) = catalog.take(&event.key, event.record.as_ref()) {
         tracing::error!(%error, "a dns change cannot be served; the previous version stays");
     }
 }
 
-fn show(picture: Picture, pictures: &Pictures, meter: &Meter) {
-    meter.pictured(&picture);
-    pictures.send_replace(Arc::new(picture));
+fn show(catalog: Catalog, catalogs: &Catalogs, meter: &Meter) {
+    meter.catalogd(&catalog);
+    catalogs.send_replace(Arc::new(catalog));
 }

@@ -6,7 +6,7 @@
 //!
 //! * `local`, `providers`, `settings`: the provider. `apply` decides the result of a change (pure).
 //! * `documents`, `serial`: the data in the store.
-//! * `follow` → `picture`, `zone`: the zones in memory, as a series of immutable pictures.
+//! * `follow` → `catalog`, `zone`: the zones in memory, as a series of immutable catalogs.
 //! * `lines`, `lines_file`, `client`: identify the client and its line.
 //! * `answer` → `respond` → `serve`: from the question to the packet (the first two pure).
 //! * `nameserver`: the sockets and tasks; `shared`: the state that they share.
@@ -16,6 +16,7 @@
 
 mod answer;
 mod apply;
+mod catalog;
 mod client;
 mod documents;
 mod error;
@@ -28,7 +29,6 @@ mod meter;
 mod nameserver;
 mod notify;
 mod options;
-mod picture;
 mod providers;
 mod respond;
 mod serial;

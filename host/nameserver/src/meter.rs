@@ -3,7 +3,7 @@
 use hickory_proto::op::ResponseCode;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
-use crate::picture::Picture;
+use crate::catalog::Catalog;
 
 /// The server's metrics, for this member only.
 #[derive(Clone)]
@@ -88,10 +88,10 @@ impl Meter {
             .set(i64::try_from(open).unwrap_or(i64::MAX));
     }
 
-    pub(crate) fn pictured(&self, picture: &Picture) {
+    pub(crate) fn catalogd(&self, catalog: &Catalog) {
         self.serial.reset();
         let mut zones = 0;
-        for apex in picture.served() {
+        for apex in catalog.served() {
             zones += 1;
             self.serial
                 .with_label_values(&[&apex.origin.to_string()])

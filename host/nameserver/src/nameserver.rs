@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::StartError;
-use crate::follow::{self, Pictures};
+use crate::follow::{self, Catalogs};
 use crate::limiter::Limiter;
 use crate::lines_file::LinesFile;
 use crate::meter::Meter;
@@ -27,7 +27,7 @@ const PORTS_TRIED: usize = 16;
 pub struct Nameserver {
     shared: Arc<Shared>,
     member: Member,
-    /// The store's revision in the first picture.
+    /// The store's revision in the first catalog.
     revision: Revision,
     udp: UdpSocket,
     tcp: TcpListener,
@@ -50,12 +50,12 @@ impl Nameserver {
         };
         let lines = LinesFile::open(options.lines.clone())?;
         let meter = Meter::new(registry)?;
-        let (picture, revision) = follow::read(&member).await?;
-        meter.pictured(&picture);
+        let (catalog, revision) = follow::read(&member).await?;
+        meter.catalogd(&catalog);
         let (udp, tcp, address) = bind(listen).await?;
         let shared = Arc::new(Shared {
             limiter: Limiter::new(options.rate.clone()),
-            pictures: Pictures::new(Arc::new(picture)),
+            catalogs: Catalogs::new(Arc::new(catalog)),
             lines,
             meter,
             options,
@@ -86,7 +86,7 @@ impl Nameserver {
             shared.lines.follow(&shutdown),
             follow::follow(
                 &self.member,
-                &shared.pictures,
+                &shared.catalogs,
                 &shared.meter,
                 self.revision,
                 &shutdown

@@ -63,13 +63,13 @@ pub(crate) async fn run(
 
 /// Notifies one secondary of every new serial.
 async fn tell(shared: &Shared, listen: IpAddr, secondary: SocketAddr, worker: Worker) {
-    let mut pictures = shared.pictures.subscribe();
+    let mut catalogs = shared.catalogs.subscribe();
     let mut told: HashMap<LowerName, Serial> = HashMap::new();
     loop {
         let news: Vec<News> = {
-            let picture = pictures.borrow_and_update();
+            let catalog = catalogs.borrow_and_update();
             let is_news = |zone: &LowerName, serial| told.get(zone) != Some(&serial);
-            let changed = picture.served().filter(|it| is_news(&it.origin, it.serial));
+            let changed = catalog.served().filter(|it| is_news(&it.origin, it.serial));
             let news = changed.map(|apex| News {
                 zone: apex.origin.clone(),
                 serial: apex.serial,
@@ -95,7 +95,7 @@ async fn tell(shared: &Shared, listen: IpAddr, secondary: SocketAddr, worker: Wo
             worker.succeeded();
         }
         tokio::select! {
-            changed = pictures.changed() => {
+            changed = catalogs.changed() => {
                 // The sender lives as long as `shared`.
                 if changed.is_err() {
                     return;

@@ -7,9 +7,9 @@ use hickory_proto::rr::{DNSClass, LowerName, RData, Record, RecordType};
 use hickory_proto::serialize::binary::{BinEncodable, BinEncoder};
 
 use crate::answer::{Answer, Kind, Question, answer};
+use crate::catalog::Catalog;
 use crate::client::Client;
 use crate::lines::Lines;
-use crate::picture::Picture;
 use crate::serial::Serial;
 
 /// The length of a header (RFC 1035 §4.1.1).
@@ -32,7 +32,7 @@ pub(crate) enum Transport {
 
 /// The data for answers.
 pub(crate) struct Knowledge<'a> {
-    pub(crate) picture: &'a Picture,
+    pub(crate) catalog: &'a Catalog,
     pub(crate) lines: &'a Lines,
     /// A random number, new for each query.
     pub(crate) dice: u64,
@@ -256,7 +256,7 @@ fn fill(mut reply: Reply, knowledge: &Knowledge<'_>, query: &Query, client: &Cli
         additionals,
         differs_by_line,
         source,
-    } = answer(knowledge.picture, &question);
+    } = answer(knowledge.catalog, &question);
     let message = &mut reply.message;
     message.metadata.response_code = rcode;
     message.metadata.authoritative = authoritative;

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::follow::Pictures;
+use crate::follow::Catalogs;
 use crate::limiter::{Limiter, Verdict};
 use crate::lines_file::LinesFile;
 use crate::meter::Meter;
@@ -14,7 +14,7 @@ use crate::respond::{Knowledge, Reply, Response, Transport, respond};
 /// The state that the server's tasks share.
 pub(crate) struct Shared {
     pub(crate) options: Options,
-    pub(crate) pictures: Pictures,
+    pub(crate) catalogs: Catalogs,
     pub(crate) lines: LinesFile,
     pub(crate) limiter: Limiter,
     pub(crate) meter: Meter,
@@ -24,10 +24,10 @@ pub(crate) struct Shared {
 impl Shared {
     /// Decides how to respond to a packet.
     pub(crate) fn respond(&self, packet: &[u8], source: IpAddr, transport: Transport) -> Response {
-        let picture = Arc::clone(&self.pictures.borrow());
+        let catalog = Arc::clone(&self.catalogs.borrow());
         let lines = self.lines.current();
         let knowledge = Knowledge {
-            picture: &picture,
+            catalog: &catalog,
             lines: &lines,
             dice: rand::random(),
         };

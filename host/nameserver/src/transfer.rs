@@ -11,7 +11,7 @@ use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::Record;
 use hickory_proto::serialize::binary::BinEncodable;
 
-use crate::picture::Picture;
+use crate::catalog::Catalog;
 use crate::respond::{Reply, Transfer};
 use crate::shared::Shared;
 use crate::zone::{Apex, Zone};
@@ -24,9 +24,9 @@ impl Transfer {
     /// The response over UDP, where a zone does not fit. An IXFR gets only the SOA, which tells the
     /// client to use TCP (RFC 1995 §2). An AXFR is refused.
     pub(crate) fn over_udp(self, shared: &Shared, client: IpAddr) -> Reply {
-        let picture = Arc::clone(&shared.pictures.borrow());
-        self.warn_of_a_later_serial(&picture, client);
-        let zone = picture.zone(&self.zone);
+        let catalog = Arc::clone(&shared.catalogs.borrow());
+        self.warn_of_a_later_serial(&catalog, client);
+        let zone = catalog.zone(&self.zone);
         match zone.filter(|_| self.have.is_some() && may_transfer(shared, client)) {
             Some((_, apex)) => self.reply.with_answer(apex.soa_record()),
             None => self.reply.refuse(ResponseCode::Refused),
@@ -45,26 +45,26 @@ impl Transfer {
             tracing::info!(%client, zone, "zone transfer refused; see [dns] transfer");
             return refuse(self.reply, ResponseCode::Refused);
         }
-        let picture = Arc::clone(&shared.pictures.borrow());
-        let Some(messages) = self.messages(&picture) else {
+        let catalog = Arc::clone(&shared.catalogs.borrow());
+        let Some(messages) = self.messages(&catalog) else {
             return refuse(self.reply, ResponseCode::NotAuth);
         };
-        self.warn_of_a_later_serial(&picture, client);
+        self.warn_of_a_later_serial(&catalog, client);
         tracing::info!(%client, zone, messages = messages.len(), "zone transferred");
         shared.meter.transferred("sent");
         shared.meter.answered("tcp", ResponseCode::NoError);
         messages
     }
 
-    fn warn_of_a_later_serial(&self, picture: &Picture, client: IpAddr) {
-        if let (Some((_, apex)), Some(theirs)) = (picture.zone(&self.zone), self.have) {
+    fn warn_of_a_later_serial(&self, catalog: &Catalog, client: IpAddr) {
+        if let (Some((_, apex)), Some(theirs)) = (catalog.zone(&self.zone), self.have) {
             apex.serial.warn_if_behind(theirs, &self.zone, client);
         }
     }
 
     /// None if the zone is not served.
-    fn messages(&self, picture: &Picture) -> Option<Vec<Vec<u8>>> {
-        let (zone, apex) = picture.zone(&self.zone)?;
+    fn messages(&self, catalog: &Catalog) -> Option<Vec<Vec<u8>>> {
+        let (zone, apex) = catalog.zone(&self.zone)?;
         let current = self.have.is_some_and(|have| !apex.serial.is_after(have));
         let records = match current {
             true => vec![apex.soa_record()],

@@ -1,6 +1,6 @@
 //! A zone in memory, in the form that queries need.
 //!
-//! Cloning a zone is cheap and shares its names. The picture that answers come from is never
+//! Cloning a zone is cheap and shares its names. The catalog that answers come from is never
 //! modified: a change makes a new one.
 
 use std::sync::Arc;

@@ -4,10 +4,10 @@ use portolan_dns::LineCode;
 
 use super::fixtures::{add_zone, shown};
 use crate::answer::{Answer, Kind, Question, answer};
-use crate::picture::Picture;
+use crate::catalog::Catalog;
 
-fn picture() -> Picture {
-    let mut picture = Picture::default();
+fn catalog() -> Catalog {
+    let mut catalog = Catalog::default();
     let sets = [
         "@ A 192.0.2.1",
         "@ MX 10 mail",
@@ -41,12 +41,12 @@ fn picture() -> Picture {
         "mixed2 CNAME www.example.com",
         "mixed2 A@CT 192.0.2.11",
     ];
-    add_zone(&mut picture, "example.com", &sets);
-    add_zone(&mut picture, "child.example.com", &["www A 192.0.2.120"]);
-    picture
+    add_zone(&mut catalog, "example.com", &sets);
+    add_zone(&mut catalog, "child.example.com", &["www A 192.0.2.120"]);
+    catalog
 }
 
-fn ask(picture: &Picture, name: &str, rtype: RecordType, line: &str, dice: u64) -> Answer {
+fn ask(catalog: &Catalog, name: &str, rtype: RecordType, line: &str, dice: u64) -> Answer {
     let name = Name::from_ascii(name).unwrap();
     let line = LineCode::parse(line).unwrap();
     let question = Question {
@@ -55,17 +55,17 @@ fn ask(picture: &Picture, name: &str, rtype: RecordType, line: &str, dice: u64) 
         line: &line,
         dice,
     };
-    answer(picture, &question)
+    answer(catalog, &question)
 }
 
 const SOA: &str =
     "example.com. 60 SOA ns.example.com. hostmaster.example.com. 7 3600 600 1209600 60";
 
 /// Asks `www.example.com A` or `www.example.com A@CT`.
-fn check(picture: &Picture, question: &str, rcode: ResponseCode, answers: &[&str], soa: bool) {
+fn check(catalog: &Catalog, question: &str, rcode: ResponseCode, answers: &[&str], soa: bool) {
     let (name, rtype) = question.split_once(' ').unwrap();
     let (rtype, line) = rtype.split_once('@').unwrap_or((rtype, "default"));
-    let got = ask(picture, name, rtype.parse().unwrap(), line, 0);
+    let got = ask(catalog, name, rtype.parse().unwrap(), line, 0);
     assert_eq!(got.rcode, rcode, "{question}");
     assert_eq!(shown(&got.answers), answers, "{question}");
     let authorities: &[&str] = if soa { &[SOA] } else { &[] };
@@ -78,7 +78,7 @@ fn check(picture: &Picture, question: &str, rcode: ResponseCode, answers: &[&str
 
 #[test]
 fn what_stands_there_is_answered() {
-    let picture = picture();
+    let catalog = catalog();
     let soa = SOA.replacen(" 60 ", " 3600 ", 1);
     let cases: [(&str, &[&str]); 17] = [
         ("example.com. A", &["example.com. 300 A 192.0.2.1"]),
@@ -139,13 +139,13 @@ fn what_stands_there_is_answered() {
         ),
     ];
     for (question, answers) in cases {
-        check(&picture, question, ResponseCode::NoError, answers, false);
+        check(&catalog, question, ResponseCode::NoError, answers, false);
     }
 }
 
 #[test]
 fn what_is_not_there_is_denied_with_the_soa() {
-    let picture = picture();
+    let catalog = catalog();
     let none: [(&str, ResponseCode); 12] = [
         ("example.com. TXT", ResponseCode::NoError),
         ("www.example.com. AAAA", ResponseCode::NoError),
@@ -164,11 +164,11 @@ fn what_is_not_there_is_denied_with_the_soa() {
         ("off.example.com. A", ResponseCode::NXDomain),
     ];
     for (question, rcode) in none {
-        check(&picture, question, rcode, &[], true);
+        check(&catalog, question, rcode, &[], true);
     }
     // The last name of a CNAME chain determines the response code (RFC 6604).
     check(
-        &picture,
+        &catalog,
         "lost.example.com. A",
         ResponseCode::NXDomain,
         &["lost.example.com. 300 CNAME nowhere.example.com."],
@@ -178,7 +178,7 @@ fn what_is_not_there_is_denied_with_the_soa() {
 
 #[test]
 fn a_line_answers_before_the_line_default() {
-    let picture = picture();
+    let catalog = catalog();
     let cases: [(&str, &[&str], bool); 12] = [
         (
             "www.example.com. A@CT",
@@ -241,9 +241,9 @@ fn a_line_answers_before_the_line_default() {
         ),
     ];
     for (question, answers, soa) in cases {
-        check(&picture, question, ResponseCode::NoError, answers, soa);
+        check(&catalog, question, ResponseCode::NoError, answers, soa);
     }
-    let differs = |name: &str| ask(&picture, name, RecordType::A, "CU", 0).differs_by_line;
+    let differs = |name: &str| ask(&catalog, name, RecordType::A, "CU", 0).differs_by_line;
     assert!(differs("www.example.com.") && differs("ct.example.com."));
     assert!(differs("alias.example.com."), "what it leads to does");
     assert!(!differs("mail.example.com.") && !differs("no.example.com."));
@@ -251,10 +251,10 @@ fn a_line_answers_before_the_line_default() {
 
 #[test]
 fn a_zone_below_is_referred_to_with_the_addresses_that_are_known() {
-    let picture = picture();
+    let catalog = catalog();
     for name in ["sub", "www.sub", "hidden.sub", "ns.sub"] {
         let got = ask(
-            &picture,
+            &catalog,
             &format!("{name}.example.com."),
             RecordType::A,
             "default",
@@ -283,41 +283,41 @@ fn a_zone_below_is_referred_to_with_the_addresses_that_are_known() {
     }
     // The DS record, which says whether the child zone is signed, belongs to the parent.
     check(
-        &picture,
+        &catalog,
         "sub.example.com. DS",
         ResponseCode::NoError,
         &[],
         true,
     );
     check(
-        &picture,
+        &catalog,
         "child.example.com. DS",
         ResponseCode::NXDomain,
         &[],
         true,
     );
-    let alias = ask(&picture, "below.example.com.", RecordType::A, "default", 0);
+    let alias = ask(&catalog, "below.example.com.", RecordType::A, "default", 0);
     assert!(alias.authoritative, "the alias itself is ours");
     assert_eq!((alias.answers.len(), alias.authorities.len()), (1, 2));
 }
 
 #[test]
 fn what_is_not_ours_is_refused_and_loops_end() {
-    let picture = picture();
+    let catalog = catalog();
     for name in ["example.net.", "com.", ".", "aexample.com."] {
-        let got = ask(&picture, name, RecordType::A, "default", 0);
+        let got = ask(&catalog, name, RecordType::A, "default", 0);
         assert_eq!(got, Answer::error(ResponseCode::Refused), "{name}");
     }
-    let got = ask(&picture, "loop.example.com.", RecordType::A, "default", 0);
+    let got = ask(&catalog, "loop.example.com.", RecordType::A, "default", 0);
     assert_eq!(got.rcode, ResponseCode::NoError);
     assert_eq!(got.answers.len(), 2, "once around");
 }
 
 #[test]
 fn a_cname_into_another_zone_is_the_end_even_if_it_is_served_here() {
-    let picture = picture();
+    let catalog = catalog();
     let got = ask(
-        &picture,
+        &catalog,
         "tochild.example.com.",
         RecordType::A,
         "default",
@@ -327,7 +327,7 @@ fn a_cname_into_another_zone_is_the_end_even_if_it_is_served_here() {
     assert_eq!(shown(&got.answers), expected);
     assert!(got.authorities.is_empty(), "{got:?}");
     check(
-        &picture,
+        &catalog,
         "alias.example.com. NSEC",
         ResponseCode::NoError,
         &[],
@@ -337,7 +337,7 @@ fn a_cname_into_another_zone_is_the_end_even_if_it_is_served_here() {
 
 #[test]
 fn names_without_number_have_their_source_in_common() {
-    let picture = picture();
+    let catalog = catalog();
     let cases = [
         ("www.example.com.", None),
         ("z.wild.example.com.", Some("*.wild.example.com.")),
@@ -345,7 +345,7 @@ fn names_without_number_have_their_source_in_common() {
         ("nothing.example.com.", Some("example.com.")),
     ];
     for (name, source) in cases {
-        let got = ask(&picture, name, RecordType::A, "default", 0).source;
+        let got = ask(&catalog, name, RecordType::A, "default", 0).source;
         let got = got.map(|source| source.to_string());
         assert_eq!(got.as_deref(), source, "{name}");
     }
@@ -353,10 +353,10 @@ fn names_without_number_have_their_source_in_common() {
 
 #[test]
 fn weighted_values_are_answered_by_their_share() {
-    let picture = picture();
+    let catalog = catalog();
     let mut counts = [0; 2];
     for dice in 0..400 {
-        let got = ask(&picture, "w.example.com.", RecordType::A, "default", dice);
+        let got = ask(&catalog, "w.example.com.", RecordType::A, "default", dice);
         match shown(&got.answers).as_slice() {
             [one] if one.ends_with(" 192.0.2.1") => counts[0] += 1,
             [one] if one.ends_with(" 192.0.2.2") => counts[1] += 1,
@@ -364,6 +364,6 @@ fn weighted_values_are_answered_by_their_share() {
         }
     }
     assert_eq!(counts, [100, 300]);
-    let zero = ask(&picture, "zero.example.com.", RecordType::A, "default", 1);
+    let zero = ask(&catalog, "zero.example.com.", RecordType::A, "default", 1);
     assert_eq!(zero.answers.len(), 2, "without shares all are answered");
 }

@@ -16,8 +16,8 @@ use portolan_dns::{
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::catalog::Catalog;
 use crate::documents::{SetDocument, ZoneDocument, set_key, zone_key};
-use crate::picture::Picture;
 use crate::providers::LocalProviders;
 use crate::serial::Serial;
 use crate::settings::Settings;
@@ -71,19 +71,19 @@ fn record(value: Bytes) -> Record {
 }
 
 /// Adds a zone with these record sets, serial 7 and a negative TTL of one minute.
-pub(crate) fn add_zone(picture: &mut Picture, name: &str, sets: &[&str]) {
+pub(crate) fn add_zone(catalog: &mut Catalog, name: &str, sets: &[&str]) {
     let zone = ZoneName::parse(name).unwrap();
     let document = ZoneDocument {
         serial: Serial(7),
         authority: Settings::default().authority(&zone).unwrap(),
     };
     let (key, document) = (zone_key(&zone).into(), record(encode(&document)));
-    picture.take(&key, Some(&document)).unwrap();
+    catalog.take(&key, Some(&document)).unwrap();
     for text in sets {
         let set = set(&zone, text);
         let document = record(encode(&SetDocument::new(&set.data)));
         let key = set_key(&zone, &set.key).into();
-        picture.take(&key, Some(&document)).unwrap();
+        catalog.take(&key, Some(&document)).unwrap();
     }
 }
 

@@ -224,13 +224,13 @@ async fn a_large_zone_is_written_read_and_deleted() {
     let one = rig.local().read(&zone(), Some(&name), None).await.unwrap();
     assert_eq!(one.sets.len(), 1, "not host-70 and the like");
 
-    let (picture, _) = follow::read(&rig.member).await.unwrap();
-    assert_eq!(picture.served().count(), 1);
+    let (catalog, _) = follow::read(&rig.member).await.unwrap();
+    assert_eq!(catalog.served().count(), 1);
     assert_eq!(delete_zone(&rig.member, &zone()).await.unwrap(), SETS);
     assert_eq!(serial(&rig).await, None);
     assert_eq!(delete_zone(&rig.member, &zone()).await.unwrap(), 0);
-    let (picture, _) = follow::read(&rig.member).await.unwrap();
-    assert_eq!(picture.served().count(), 0);
+    let (catalog, _) = follow::read(&rig.member).await.unwrap();
+    assert_eq!(catalog.served().count(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,14 +6,14 @@ use hickory_proto::rr::{DNSClass, Name, RecordType};
 use proptest::prelude::*;
 
 use super::fixtures::{add_zone, shown};
+use crate::catalog::Catalog;
 use crate::lines::Lines;
-use crate::picture::Picture;
 use crate::respond::{Knowledge, Reply, Response, Transport, respond};
 
 const UDP: Transport = Transport::Udp { longest: 1232 };
 
-fn picture() -> Picture {
-    let mut picture = Picture::default();
+fn catalog() -> Catalog {
+    let mut catalog = Catalog::default();
     let many: Vec<String> = (0..200).map(|host| format!("198.51.100.{host}")).collect();
     let many = format!("many A {}", many.join(" "));
     let some: Vec<String> = (0..40).map(|host| format!("198.51.100.{host}")).collect();
@@ -25,15 +25,15 @@ fn picture() -> Picture {
         &many,
         &some,
     ];
-    add_zone(&mut picture, "example.com", &sets);
-    picture
+    add_zone(&mut catalog, "example.com", &sets);
+    catalog
 }
 
 /// The response to a packet from `source`.
 fn send(packet: &[u8], source: &str, transport: Transport) -> Response {
     let lines = Lines::parse("CT 10.0.0.0/8\nCT 127.0.0.2/32\nCT 2001:db8::/32").unwrap();
     let knowledge = Knowledge {
-        picture: &picture(),
+        catalog: &catalog(),
         lines: &lines,
         dice: 0,
     };

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::fixtures::{Rig, shown, zone};
-use crate::follow::{self, Pictures};
+use crate::follow::{self, Catalogs};
 use crate::meter::Meter;
 use crate::options::{Options, RateOptions};
 use crate::{Nameserver, StartError, delete_zone};
@@ -156,14 +156,14 @@ async fn who_falls_behind_the_history_reads_again() {
         rig.member.txn(txn).await.unwrap();
     }
     rig.create(&["www A 192.0.2.1"]).await;
-    let pictures = Pictures::default();
-    let mut seen = pictures.subscribe();
+    let catalogs = Catalogs::default();
+    let mut seen = catalogs.subscribe();
     let (meter, stop) = (
         Meter::new(&Registry::new()).unwrap(),
         CancellationToken::new(),
     );
-    let following = follow::follow(&rig.member, &pictures, &meter, Revision(1), &stop);
-    let shown = seen.wait_for(|picture| picture.served().count() == 1);
+    let following = follow::follow(&rig.member, &catalogs, &meter, Revision(1), &stop);
+    let shown = seen.wait_for(|catalog| catalog.served().count() == 1);
     tokio::select! {
         () = following => panic!("it ended"),
         shown = timeout(PATIENCE, shown) => drop(shown.unwrap().unwrap()),

@@ -1,4 +1,4 @@
-//! All zones in memory: one immutable picture per version of the store.
+//! All zones in memory: one immutable catalog per version of the store.
 
 use hickory_proto::rr::{LowerName, RecordType};
 use imbl::HashMap;
@@ -12,7 +12,7 @@ use crate::zone::{Apex, Zone};
 
 /// The zones at one moment. Clones share their unchanged parts.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Picture {
+pub(crate) struct Catalog {
     zones: HashMap<LowerName, Zone>,
 }
 
@@ -32,7 +32,7 @@ pub(crate) enum Unusable {
     },
 }
 
-impl Picture {
+impl Catalog {
     /// Applies the current state of one document; none if it was deleted. A document that cannot be
     /// used changes nothing, and the previous version is still served.
     pub(crate) fn take(&mut self, key: &Key, record: Option<&Record>) -> Result<(), Unusable> {
