@@ -4,6 +4,7 @@
 //! * `key_part`: names as parts of the store's keys.
 //! * `record`: record sets, which zones are made of.
 //! * `provider`: the port, [`DnsProvider`]; `account`: what connects it.
+//! * [`single_records`]: the port on top of a service that has no record sets.
 //! * `observe`, `normalize`: reading a whole zone, and asking how desired sets will read back, through the
 //!   port.
 //! * `plan` → `decide`: the desired, owned and existing record sets, and what has to change (pure). `finger`
@@ -27,6 +28,7 @@ pub mod ownership;
 mod plan;
 mod provider;
 mod record;
+pub mod single_records;
 
 #[cfg(any(test, feature = "testing"))]
 pub mod fixtures;

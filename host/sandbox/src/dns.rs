@@ -240,8 +240,8 @@ impl DnsPlugin {
         let run: call::Run<T> = Box::new(move |store| {
             Box::pin(async move {
                 let World::DnsProvider(pre) = plugin.world() else {
-                    // Unreachable: the binding does not fit such a plugin.
-                    return Err(wasmtime::Error::msg("it is not a DNS provider"));
+                    // A policy does not fit the binding, and `Plugin::records` is for the other world.
+                    return Err(wasmtime::Error::msg("it does not export `provider`"));
                 };
                 let guest = pre.instantiate_async(&mut *store).await?;
                 Ok(run(&guest, store).await?.map_err(OwnError::Provider))

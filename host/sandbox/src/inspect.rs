@@ -3,11 +3,12 @@
 use sha2::{Digest, Sha256};
 use wasmparser::{Encoding, Parser, Payload};
 
-use crate::{LoadError, Manifest, PluginKind, manifest, schema::Schema};
+use crate::{LoadError, Manifest, PluginKind, kind::Export, manifest, schema::Schema};
 
 /// What is known of a component that passed the checks and may be compiled.
 pub(crate) struct Inspected {
     pub(crate) kind: PluginKind,
+    pub(crate) export: Export,
     pub(crate) manifest: Manifest,
     /// The schema in the manifest.
     pub(crate) schema: Schema,
@@ -106,10 +107,10 @@ pub(crate) fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
             nearest,
         });
     }
-    let exported: Vec<PluginKind> = PluginKind::ALL
+    let exported: Vec<Export> = Export::ALL
         .into_iter()
-        .filter(|kind| {
-            let is_its = |export: &String| compatible(export, kind.interface());
+        .filter(|known| {
+            let is_its = |export: &String| compatible(export, known.interface());
             exports.iter().any(is_its)
         })
         .collect();
@@ -133,13 +134,14 @@ pub(crate) fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
     };
     let meant = exported
         .iter()
-        .find(|kind| compatible(&manifest.world, kind.world()));
-    let Some(&kind) = meant else {
+        .find(|export| compatible(&manifest.world, export.world()));
+    let Some(&export) = meant else {
         let (world, exported) = (&manifest.world, first.world());
         return Err(LoadError::Manifest(format!(
             "`world` is `{world}`, but it exports {exported}'s"
         )));
     };
+    let kind = export.kind();
     for import in &imports {
         if let Some(reason) = kind.refusal(import) {
             return Err(LoadError::ForbiddenImport {
@@ -152,6 +154,7 @@ pub(crate) fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
     }
     Ok(Inspected {
         kind,
+        export,
         schema: Schema::compile(&manifest.settings)?,
         manifest,
         imports,

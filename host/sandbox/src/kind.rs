@@ -8,32 +8,53 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PluginKind {
-    /// Reads and changes the zones of a DNS service: `portolan:dns/dns-provider`.
+    /// Reads and changes the zones of a DNS service: `portolan:dns/dns-provider` or
+    /// `portolan:records/records-provider`.
     DnsProvider,
     /// Proposes moves of slots: `portolan:migration/migration-policy`.
     MigrationPolicy,
 }
 
-impl PluginKind {
-    /// All kinds.
-    pub(crate) const ALL: [Self; 2] = [Self::DnsProvider, Self::MigrationPolicy];
+/// The interface that a plugin exports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Export {
+    Provider,
+    Records,
+    Policy,
+}
 
-    /// The interface that a component of this kind exports.
+impl Export {
+    /// All of them.
+    pub(crate) const ALL: [Self; 3] = [Self::Provider, Self::Records, Self::Policy];
+
+    /// Its name in a component.
     pub(crate) fn interface(self) -> &'static str {
         match self {
-            Self::DnsProvider => "portolan:dns/provider@0.1.0",
-            Self::MigrationPolicy => "portolan:migration/policy@0.1.0",
+            Self::Provider => "portolan:dns/provider@0.1.0",
+            Self::Records => "portolan:records/records@0.1.0",
+            Self::Policy => "portolan:migration/policy@0.1.0",
         }
     }
 
-    /// The world of components of this kind.
+    /// The world of components that export it.
     pub(crate) fn world(self) -> &'static str {
         match self {
-            Self::DnsProvider => "portolan:dns/dns-provider@0.1.0",
-            Self::MigrationPolicy => "portolan:migration/migration-policy@0.1.0",
+            Self::Provider => "portolan:dns/dns-provider@0.1.0",
+            Self::Records => "portolan:records/records-provider@0.1.0",
+            Self::Policy => "portolan:migration/migration-policy@0.1.0",
         }
     }
 
+    /// The kind of plugins that export it.
+    pub(crate) fn kind(self) -> PluginKind {
+        match self {
+            Self::Provider | Self::Records => PluginKind::DnsProvider,
+            Self::Policy => PluginKind::MigrationPolicy,
+        }
+    }
+}
+
+impl PluginKind {
     /// Why a component of this kind may not import `import`, which other kinds may; none if it may.
     pub(crate) fn refusal(self, import: &str) -> Option<&'static str> {
         if self == Self::DnsProvider || PURE.iter().any(|package| import.starts_with(package)) {

@@ -5,7 +5,7 @@
 //! is called. [`Plugin::dns`] binds it to an operator's [`Grants`]. Each method of the resulting
 //! [`DnsPlugin`] is one call: a fresh instance with a deadline, a memory limit, and budgets for
 //! computing, host calls, requests, bytes and log lines. A misbehaving plugin ends only its own call,
-//! with a [`CallError`].
+//! with a [`CallError`]. [`Plugin::records`] does the same for a provider with single records.
 //!
 //! [`Plugins::policy`] returns a [`MigrationPolicy`]. It is called in the same way, but has access
 //! to nothing that could make two plans for the same input differ.
@@ -39,6 +39,7 @@ mod minisign;
 mod native;
 mod options;
 mod plugin;
+pub mod records;
 mod registry;
 mod sandbox;
 mod schema;

@@ -8,12 +8,13 @@ use std::{
 use wasmtime::component::Component;
 
 use crate::{
-    LoadError, Plugin, PluginKind, Sandbox,
+    LoadError, Plugin, Sandbox,
     cache::OwnCode,
     inspect::{Inspected, inspect},
+    kind::Export,
     native,
     plugin::World,
-    wit::{DnsProviderPre, migration::MigrationPolicyPre},
+    wit::{DnsProviderPre, migration::MigrationPolicyPre, records::RecordsProviderPre},
 };
 
 /// A component that has passed all checks that need no compiling.
@@ -141,17 +142,21 @@ impl Sandbox {
         compiled_in: Option<Duration>,
     ) -> Result<Plugin, LoadError> {
         let inspected = draft.inspected.clone();
-        let world = self.link(inspected.kind, component).map_err(refused)?;
+        let world = self.link(inspected.export, component).map_err(refused)?;
         Ok(Plugin::new(self.clone(), inspected, world, compiled_in))
     }
 
-    fn link(&self, kind: PluginKind, component: &Component) -> wasmtime::Result<World> {
-        Ok(match kind {
-            PluginKind::DnsProvider => {
+    fn link(&self, export: Export, component: &Component) -> wasmtime::Result<World> {
+        Ok(match export {
+            Export::Provider => {
                 let pre = self.full.instantiate_pre(component)?;
                 World::DnsProvider(DnsProviderPre::new(pre)?)
             }
-            PluginKind::MigrationPolicy => {
+            Export::Records => {
+                let pre = self.full.instantiate_pre(component)?;
+                World::RecordsProvider(RecordsProviderPre::new(pre)?)
+            }
+            Export::Policy => {
                 let pre = self.pure.instantiate_pre(component)?;
                 World::MigrationPolicy(MigrationPolicyPre::new(pre)?)
             }

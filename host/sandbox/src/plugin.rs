@@ -18,7 +18,7 @@ use crate::{
     guard::Guard,
     inspect::Inspected,
     state::State,
-    wit::{DnsProviderPre, migration::MigrationPolicyPre},
+    wit::{DnsProviderPre, migration::MigrationPolicyPre, records::RecordsProviderPre},
 };
 
 /// One version of a plugin, cheap to clone. It stays usable after its file changes or is deleted.
@@ -54,6 +54,7 @@ impl Drop for Inner {
 /// A linked component that is ready to be instantiated, by kind.
 pub(crate) enum World {
     DnsProvider(DnsProviderPre<State>),
+    RecordsProvider(RecordsProviderPre<State>),
     MigrationPolicy(MigrationPolicyPre<State>),
 }
 

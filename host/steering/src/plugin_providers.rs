@@ -1,5 +1,7 @@
 //! Installed plugins as [`Providers`]: translates between the types of the sandbox and those of this crate.
 
+mod records;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -86,6 +88,9 @@ pub(crate) fn connect_to(
             format!("is missing ({description})"),
         ),
     })?;
+    if let Some(provider) = records::connect(plugin, &grants) {
+        return Ok(provider);
+    }
     Ok(Arc::new(PluginProvider {
         plugin: plugin.dns(grants),
     }))

@@ -10,7 +10,7 @@
 )]
 
 wit_bindgen::generate!({
-    path: ["../../wit/plugin-0.1.0", "../../wit/dns-0.1.0"],
+    path: "../../wit/dns-0.1.0",
     world: "portolan:dns/dns-provider",
     generate_all,
     additional_derives: [PartialEq],
@@ -21,7 +21,7 @@ wit_bindgen::generate!({
 /// The world of migration policies.
 pub mod policy {
     wit_bindgen::generate!({
-        path: ["../../wit/plugin-0.1.0", "../../wit/migration-0.1.0"],
+        path: "../../wit/migration-0.1.0",
         world: "portolan:migration/migration-policy",
         with: { "portolan:plugin/log@0.1.0": crate::bindings::portolan::plugin::log },
         additional_derives: [PartialEq],

@@ -6,7 +6,7 @@
 mod bindings {
     #![allow(missing_docs, unreachable_pub, clippy::all)]
     wit_bindgen::generate!({
-        path: ["../../../../wit/plugin-0.1.0", "../../../../wit/dns-0.1.0"],
+        path: "../../../../wit/dns-0.1.0",
         world: "portolan:dns/dns-provider",
         generate_all,
     });

@@ -1,0 +1,233 @@
+//! Record sets on top of a service that lists, adds, updates and deletes single records.
+//!
+//! [`RecordService`] mirrors `wit/records-0.1.0/records.wit`, and [`RecordSets`] makes a [`DnsProvider`] of it.
+
+mod list;
+mod service;
+mod steps;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use tokio::sync::OnceCell;
+use tokio::time::Instant;
+
+use self::list::{Listed, list, set_of};
+pub use self::service::{Description, Page, Record, RecordService, Step};
+use self::steps::steps;
+use crate::content::canonical;
+use crate::names::{DomainName, LineCode, ZoneName};
+use crate::provider::{
+    Caps, Change, DnsProvider, Features, Line, Outcome, PerItem, ProviderError, RecordPage, Zone,
+    ZonePage,
+};
+use crate::record::{RecordData, RecordSet, RecordValue};
+
+/// The most values of a set. Each one is a request.
+const MAX_VALUES: u32 = 100;
+/// How many changes share one read.
+const CHANGES_PER_CALL: u32 = 20;
+/// Up to this many names are read one by one. For more, the whole zone is read.
+const NAMES_READ_SINGLY: usize = 8;
+/// No change begins later than this after the first one: what was read gets old, and so does the caller's proof
+/// that it leads.
+const BEGINS_WITHIN: Duration = Duration::from_secs(30);
+
+/// The record sets of a service with single records.
+pub struct RecordSets<S> {
+    service: S,
+    description: OnceCell<Description>,
+}
+
+impl<S: RecordService> RecordSets<S> {
+    /// The provider for one account.
+    pub fn new(service: S) -> Self {
+        Self {
+            service,
+            description: OnceCell::new(),
+        }
+    }
+
+    async fn description(&self) -> Result<&Description, ProviderError> {
+        self.description
+            .get_or_try_init(|| self.service.describe())
+            .await
+    }
+
+    /// The records at the names of these changes, and perhaps others.
+    async fn concerned(
+        &self,
+        zone: &ZoneName,
+        changes: &[Change],
+    ) -> Result<Listed, ProviderError> {
+        let names: BTreeSet<&DomainName> = changes.iter().map(|it| &it.key.name).collect();
+        if names.len() > NAMES_READ_SINGLY {
+            return list(&self.service, zone, None).await;
+        }
+        let mut all = Listed::default();
+        for name in names {
+            let listed = list(&self.service, zone, Some(name)).await?;
+            all.records.extend(listed.records);
+        }
+        Ok(all)
+    }
+
+    async fn make(
+        &self,
+        zone: &ZoneName,
+        change: &Change,
+        records: &[Record],
+    ) -> Result<Outcome, ProviderError> {
+        let description = self.description().await?;
+        let after = change.after.as_ref().map(|set| normal(description, set));
+        let after = after.transpose()?.map(|set| set.data);
+        let current = set_of(records).map(|set| set.data);
+        if current == after {
+            return Ok(Outcome::Already);
+        }
+        if current.as_ref() != change.before.as_ref().map(|set| &set.data) {
+            return Ok(Outcome::Stale);
+        }
+        let steps = steps(&change.key, records, after.as_ref());
+        for (done, step) in steps.iter().enumerate() {
+            match self.service.write(zone, step).await {
+                Ok(()) => {}
+                // "Transient" would promise that nothing was changed.
+                Err(ProviderError::Transient(text)) if done > 0 => {
+                    let text = format!("after {done} of {} steps: {text}", steps.len());
+                    return Err(ProviderError::UnknownOutcome(text));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Outcome::Applied)
+    }
+}
+
+#[async_trait]
+impl<S: RecordService> DnsProvider for RecordSets<S> {
+    async fn describe(&self) -> Result<Caps, ProviderError> {
+        let description = self.description().await?;
+        Ok(Caps {
+            features: Features {
+                lines: description.lines.iter().any(|line| !line.is_default()),
+                needs_default_line: description.needs_default_line,
+                ..Features::default()
+            },
+            record_types: description.record_types.clone(),
+            max_values: MAX_VALUES,
+            changes_per_call: CHANGES_PER_CALL,
+            settle: description.settle,
+            hosts: description.hosts.clone(),
+        })
+    }
+
+    async fn validate(&self) -> Result<(), ProviderError> {
+        self.description().await.map(drop)
+    }
+
+    async fn zones(&self, _cursor: Option<&str>) -> Result<ZonePage, ProviderError> {
+        let min_ttl = Some(self.description().await?.min_ttl);
+        let names = self.service.zones().await?.into_iter();
+        Ok(ZonePage {
+            zones: names.map(|name| Zone { name, min_ttl }).collect(),
+            next: None,
+        })
+    }
+
+    async fn lines(&self, _zone: &ZoneName) -> Result<Vec<Line>, ProviderError> {
+        let mut codes = self.description().await?.lines.clone();
+        codes.insert(LineCode::default_line());
+        let line = |code: LineCode| Line {
+            label: code.to_string(),
+            code,
+        };
+        Ok(codes.into_iter().map(line).collect())
+    }
+
+    /// All on one page, because the pages of the service may split sets.
+    async fn read(
+        &self,
+        zone: &ZoneName,
+        name: Option<&DomainName>,
+        _cursor: Option<&str>,
+    ) -> Result<RecordPage, ProviderError> {
+        let caps = self.describe().await?;
+        let listed = list(&self.service, zone, name).await?;
+        let sets = listed.records.values().filter_map(|it| set_of(it));
+        Ok(RecordPage {
+            sets: sets.filter(|set| caps.holds(&set.key.rtype)).collect(),
+            foreign: listed.foreign,
+            next: None,
+        })
+    }
+
+    async fn normalize(
+        &self,
+        _zone: &ZoneName,
+        wanted: &[RecordSet],
+    ) -> Result<PerItem<RecordSet>, ProviderError> {
+        let description = self.description().await?;
+        Ok(wanted.iter().map(|set| normal(description, set)).collect())
+    }
+
+    /// In the given order, which the plan has chosen.
+    async fn apply(
+        &self,
+        zone: &ZoneName,
+        changes: &[Change],
+    ) -> Result<PerItem<Outcome>, ProviderError> {
+        let listed = self.concerned(zone, changes).await?;
+        let began = Instant::now();
+        let mut results: PerItem<Outcome> = Vec::with_capacity(changes.len());
+        for change in changes {
+            let records = listed.records.get(&change.key);
+            let records = records.map(Vec::as_slice).unwrap_or_default();
+            results.push(match results.last() {
+                // More requests would only make it worse.
+                Some(Err(error @ ProviderError::Throttled { .. })) => Err(error.clone()),
+                _ if began.elapsed() > BEGINS_WITHIN => Err(ProviderError::Transient(
+                    "it was not sent, because the changes before it took too long".to_owned(),
+                )),
+                _ => self.make(zone, change, records).await,
+            });
+        }
+        Ok(results)
+    }
+}
+
+/// How a desired set will read back.
+fn normal(description: &Description, set: &RecordSet) -> Result<RecordSet, ProviderError> {
+    let key = &set.key;
+    let unsupported = |what: &str| {
+        Err(ProviderError::Unsupported(format!(
+            "{key}: this provider has no {what}"
+        )))
+    };
+    if !key.line.is_default() && !description.lines.contains(&key.line) {
+        return unsupported("such line");
+    }
+    if !key.set_id.is_none() {
+        return unsupported("set ids");
+    }
+    let mut contents = BTreeSet::new();
+    for value in &set.data.values {
+        if value.weight.is_some() || !value.enabled {
+            return unsupported("weights, and cannot disable values");
+        }
+        let content = canonical(&key.rtype, &value.content);
+        contents.insert(content.map_err(|why| ProviderError::Invalid(format!("{key}: {why}")))?);
+    }
+    let data = RecordData {
+        ttl: set
+            .data
+            .ttl
+            .min(description.max_ttl)
+            .max(description.min_ttl),
+        values: contents.into_iter().map(RecordValue::plain).collect(),
+    };
+    Ok(RecordSet::wanted(key.clone(), data))
+}

@@ -1,0 +1,85 @@
+//! The port to a service with single records.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use async_trait::async_trait;
+
+use crate::names::{DomainName, LineCode, RecordType, ZoneName};
+use crate::provider::ProviderError;
+use crate::record::RecordKey;
+
+/// What a service supports.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Description {
+    /// The types that it reads and writes.
+    pub record_types: BTreeSet<RecordType>,
+    /// The smallest TTL, in seconds.
+    pub min_ttl: u32,
+    /// The largest TTL, in seconds.
+    pub max_ttl: u32,
+    /// Its lines besides `default`.
+    pub lines: BTreeSet<LineCode>,
+    /// Whether a record on such a line needs one on `default`.
+    pub needs_default_line: bool,
+    /// How long a list may still show the old state after a change.
+    pub settle: Duration,
+    /// The hosts that it is reached at, unless the settings name others.
+    pub hosts: Vec<String>,
+}
+
+/// One record.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Record {
+    /// The service's id; empty in a record to add.
+    pub id: String,
+    /// The set that it belongs to.
+    pub key: RecordKey,
+    /// In seconds.
+    pub ttl: u32,
+    /// In any spelling when it is listed, in canonical form when it is written.
+    pub content: String,
+}
+
+/// A part of the list of a zone's records.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Page {
+    /// In any order.
+    pub records: Vec<Record>,
+    /// How many records were left out, because their keys are not valid.
+    pub foreign: usize,
+    /// The cursor of the next page.
+    pub next: Option<String>,
+}
+
+/// One request that changes a zone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// Adds the record.
+    Add(Record),
+    /// Sets content and TTL of the record with this id.
+    Update(Record),
+    /// Deletes the record with this id.
+    Delete(Record),
+}
+
+/// An account at a service with single records.
+#[async_trait]
+pub trait RecordService: Send + Sync {
+    /// Checks the settings, and returns what the service supports. Sends no request.
+    async fn describe(&self) -> Result<Description, ProviderError>;
+
+    /// The zones of the account.
+    async fn zones(&self) -> Result<Vec<ZoneName>, ProviderError>;
+
+    /// One page of a zone's records. With `name`, it may still have those of other names.
+    async fn list(
+        &self,
+        zone: &ZoneName,
+        name: Option<&DomainName>,
+        cursor: Option<&str>,
+    ) -> Result<Page, ProviderError>;
+
+    /// Changes one record.
+    async fn write(&self, zone: &ZoneName, step: &Step) -> Result<(), ProviderError>;
+}

@@ -1,0 +1,197 @@
+//! Record sets on a service in memory, which spells contents its own way and has tiny pages.
+
+use parking_lot::Mutex;
+use proptest::prelude::*;
+
+use super::*;
+use crate::fixtures::{key, set, zone};
+use crate::names::RecordType;
+use crate::record::cannot_coexist;
+use crate::suite;
+
+const PAGE: usize = 2;
+
+#[derive(Default)]
+struct Service(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    records: Vec<Record>,
+    writes: usize,
+    /// The number of the write that fails, from 1, and how.
+    fault: Option<(usize, ProviderError)>,
+    /// Takes the place of every page.
+    page: Option<Page>,
+}
+
+impl State {
+    fn write(&mut self, step: &Step) -> Result<(), ProviderError> {
+        self.writes += 1;
+        if let Some((_, error)) = self.fault.take_if(|(at, _)| *at == self.writes) {
+            return Err(error);
+        }
+        let (Step::Add(new) | Step::Update(new) | Step::Delete(new)) = step;
+        let mut new = new.clone();
+        if new.key.rtype.is("CNAME") {
+            new.content = format!("{}.", new.content.to_uppercase());
+        }
+        let at = self.records.iter().position(|it| it.id == new.id);
+        let clashes = self.records.iter().any(|it| {
+            cannot_coexist(&it.key, &new.key) || (it.key == new.key && it.content == new.content)
+        });
+        match step {
+            Step::Add(_) if clashes => return Err(ProviderError::Conflict("taken".into())),
+            Step::Add(_) => self.records.push(Record {
+                id: format!("new-{}", self.writes),
+                ..new
+            }),
+            Step::Update(_) => self.records[at.unwrap()] = new,
+            Step::Delete(_) => drop(self.records.remove(at.unwrap())),
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl RecordService for Service {
+    async fn describe(&self) -> Result<Description, ProviderError> {
+        let types = ["A", "AAAA", "CNAME", "MX", "TXT"];
+        Ok(Description {
+            record_types: types.map(|it| RecordType::parse(it).unwrap()).into(),
+            min_ttl: 600,
+            max_ttl: 86_400,
+            lines: [LineCode::parse("CT").unwrap()].into(),
+            ..Description::default()
+        })
+    }
+
+    async fn zones(&self) -> Result<Vec<ZoneName>, ProviderError> {
+        Ok(vec![zone()])
+    }
+
+    async fn list(
+        &self,
+        asked: &ZoneName,
+        _name: Option<&DomainName>,
+        cursor: Option<&str>,
+    ) -> Result<Page, ProviderError> {
+        if *asked != zone() {
+            return Err(ProviderError::NotFound(asked.to_string()));
+        }
+        let state = self.0.lock();
+        let from = cursor.map_or(0, |cursor| cursor.parse().unwrap());
+        Ok(state.page.clone().unwrap_or_else(|| Page {
+            records: state
+                .records
+                .iter()
+                .skip(from)
+                .take(PAGE)
+                .cloned()
+                .collect(),
+            foreign: 0,
+            next: (from + PAGE < state.records.len()).then(|| (from + PAGE).to_string()),
+        }))
+    }
+
+    async fn write(&self, _zone: &ZoneName, step: &Step) -> Result<(), ProviderError> {
+        self.0.lock().write(step)
+    }
+}
+
+fn record(id: usize, ttl: u32, host: u8) -> Record {
+    Record {
+        id: id.to_string(),
+        key: key("www A"),
+        ttl,
+        content: format!("192.0.2.{host}"),
+    }
+}
+
+#[tokio::test]
+async fn single_records_keep_the_contract_of_record_sets() {
+    let provider = RecordSets::new(Service::default());
+    let report = suite::run(&provider, &zone()).await.unwrap();
+    assert_eq!(report, suite::Report::default());
+}
+
+#[tokio::test]
+async fn ttls_are_kept_within_the_bounds_of_the_service() {
+    let description = Service::default().describe().await.unwrap();
+    let mut wanted = set("www A", &["192.0.2.1"]);
+    for (ttl, expected) in [(1, 600), (900, 900), (100_000, 86_400)] {
+        wanted.data.ttl = ttl;
+        assert_eq!(normal(&description, &wanted).unwrap().data.ttl, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_change_that_stops_half_way_says_so_and_throttling_stops_the_rest() {
+    let transient = ProviderError::Transient("down".into());
+    let throttled = ProviderError::Throttled {
+        message: "slower".into(),
+        retry_after: None,
+    };
+    let changes = ["a A", "b A"].map(|name| Change {
+        key: key(name),
+        before: None,
+        after: Some(set(name, &["192.0.2.1", "192.0.2.2"])),
+    });
+    for (fault, expected, writes) in [
+        ((1, transient.clone()), [Some("transient"), None], 3),
+        ((2, transient), [Some("unknown-outcome"), None], 4),
+        ((1, throttled), [Some("throttled"); 2], 1),
+    ] {
+        let provider = RecordSets::new(Service::default());
+        provider.service.0.lock().fault = Some(fault);
+        let results = provider.apply(&zone(), &changes).await.unwrap();
+        let kinds = results.into_iter().map(|it| Some(it.err()?.kind()));
+        assert_eq!(kinds.collect::<Vec<_>>(), expected);
+        assert_eq!(provider.service.0.lock().writes, writes);
+    }
+}
+
+#[tokio::test]
+async fn a_list_that_shifts_or_has_no_end_is_not_believed() {
+    let huge = Record {
+        content: "x".repeat(257 << 20),
+        ..record(1, 600, 1)
+    };
+    for (records, reason) in [
+        (vec![record(1, 600, 1)], "has an id twice"),
+        (vec![], "returns to a page"),
+        (vec![huge], "more than 256 MiB"),
+    ] {
+        let provider = RecordSets::new(Service::default());
+        provider.service.0.lock().page = Some(Page {
+            records,
+            foreign: 0,
+            next: Some("0".into()),
+        });
+        let error = provider.read(&zone(), None, None).await.unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn steps_reach_the_desired_set_and_never_drop_a_value_that_stays(
+        before in prop::collection::vec((600..602u32, 1..6u8), 0..6),
+        after in prop::collection::btree_set(1..6u8, 1..5),
+    ) {
+        let before = before.into_iter().enumerate();
+        let before: Vec<Record> = before.map(|(id, (ttl, host))| record(id, ttl, host)).collect();
+        let after: Vec<Record> = after.into_iter().map(|host| record(0, 600, host)).collect();
+        let wanted = set_of(&after).unwrap().data;
+        let mut state = State { records: before.clone(), ..State::default() };
+        let has = |records: &[Record], it: &Record| records.iter().any(|one| one.content == it.content);
+        for step in steps(&key("www A"), &before, Some(&wanted)) {
+            state.write(&step).unwrap();
+            prop_assert!(!state.records.is_empty());
+            prop_assert!(after.iter().all(|it| !has(&before, it) || has(&state.records, it)));
+        }
+        prop_assert!(state.writes <= before.len().max(after.len()));
+        prop_assert_eq!(state.records.len(), after.len());
+        prop_assert!(state.records.iter().all(|it| it.ttl == 600));
+        prop_assert_eq!(set_of(&state.records).unwrap().data, wanted);
+    }
+}

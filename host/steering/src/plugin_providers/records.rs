@@ -1,0 +1,117 @@
+//! Plugins of the world `records-provider` as DNS providers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use portolan_dns::single_records::{Description, Page, Record, RecordService, RecordSets, Step};
+use portolan_dns::{
+    DnsProvider, DomainName, LineCode, ProviderError, RecordKey, RecordType, SetId, ZoneName,
+};
+use portolan_sandbox::records::{DnsRecord, RecordsPlugin};
+use portolan_sandbox::{Grants, Plugin};
+
+use super::{nonsense, reading, writing};
+
+/// The provider of one binding; none if the plugin is of another world.
+pub(super) fn connect(plugin: &Plugin, grants: &Arc<Grants>) -> Option<Arc<dyn DnsProvider>> {
+    let hosts = plugin.manifest().hosts.iter();
+    Some(Arc::new(RecordSets::new(PluginRecords {
+        plugin: plugin.records(grants)?,
+        hosts: hosts.map(ToString::to_string).collect(),
+    })))
+}
+
+struct PluginRecords {
+    plugin: RecordsPlugin,
+    /// Those that its manifest asks for.
+    hosts: Vec<String>,
+}
+
+#[async_trait]
+impl RecordService for PluginRecords {
+    async fn describe(&self) -> Result<Description, ProviderError> {
+        let service = self.plugin.describe().await.map_err(reading)?;
+        if service.min_ttl > service.max_ttl {
+            return Err(nonsense("`min-ttl` is larger than `max-ttl`".to_owned()));
+        }
+        Ok(Description {
+            record_types: parse_all(&service.record_types, RecordType::parse)?,
+            min_ttl: service.min_ttl,
+            max_ttl: service.max_ttl,
+            lines: parse_all(&service.lines, LineCode::parse)?,
+            needs_default_line: service.needs_default_line,
+            settle: Duration::from_millis(service.settle_ms.into()),
+            hosts: self.hosts.clone(),
+        })
+    }
+
+    async fn zones(&self) -> Result<Vec<ZoneName>, ProviderError> {
+        let names = self.plugin.list_zones().await.map_err(reading)?;
+        parse_all(&names, ZoneName::parse)
+    }
+
+    async fn list(
+        &self,
+        zone: &ZoneName,
+        name: Option<&DomainName>,
+        cursor: Option<&str>,
+    ) -> Result<Page, ProviderError> {
+        let name = name.map(DomainName::as_str);
+        let page = self.plugin.list_records(zone.as_str(), name, cursor);
+        let page = page.await.map_err(reading)?;
+        let listed = page.records.len();
+        let records: Vec<Record> = page.records.into_iter().filter_map(from_plugin).collect();
+        Ok(Page {
+            foreign: listed - records.len(),
+            records,
+            next: page.next,
+        })
+    }
+
+    async fn write(&self, zone: &ZoneName, step: &Step) -> Result<(), ProviderError> {
+        let (plugin, zone) = (&self.plugin, zone.as_str());
+        let written = match step {
+            Step::Add(record) => plugin.add_record(zone, to_plugin(record)).await,
+            Step::Update(record) => plugin.update_record(zone, to_plugin(record)).await,
+            Step::Delete(record) => plugin.delete_record(zone, to_plugin(record)).await,
+        };
+        written.map_err(writing)
+    }
+}
+
+fn parse_all<T, All: FromIterator<T>>(
+    texts: &[String],
+    parse: fn(&str) -> Result<T, String>,
+) -> Result<All, ProviderError> {
+    texts
+        .iter()
+        .map(|text| parse(text).map_err(nonsense))
+        .collect()
+}
+
+/// None if its key is not valid. We never write such a record, so it belongs to somebody else.
+fn from_plugin(record: DnsRecord) -> Option<Record> {
+    Some(Record {
+        key: RecordKey {
+            name: DomainName::parse(&record.name).ok()?,
+            rtype: RecordType::parse(&record.rtype).ok()?,
+            line: LineCode::parse(&record.line).ok()?,
+            set_id: SetId::none(),
+        },
+        id: record.id,
+        ttl: record.ttl,
+        content: record.content,
+    })
+}
+
+fn to_plugin(record: &Record) -> DnsRecord {
+    DnsRecord {
+        id: record.id.clone(),
+        name: record.key.name.to_string(),
+        rtype: record.key.rtype.to_string(),
+        line: record.key.line.to_string(),
+        ttl: record.ttl,
+        content: record.content.clone(),
+    }
+}
