@@ -7,7 +7,7 @@ WASM      := wasm32-wasip2
 # One process per test where cargo-nextest is installed, cargo's own runner otherwise.
 RUNNER    := $(shell cargo nextest --version >/dev/null 2>&1 && echo nextest run || echo test)
 
-.PHONY: run test conformance fixtures simulate faults bench gate lint format licences plugins targets packages powerdns valkey fmt clean
+.PHONY: run test conformance examples fixtures simulate faults bench gate lint format licences plugins targets packages powerdns valkey fmt clean
 
 ## Build everything and start a group of one on 127.0.0.1:8420, its data in ./portolan-data, that also
 ## answers DNS queries on 127.0.0.1:8453, with the lines of examples/lines.txt. Plugins that are built anew run at once.
@@ -23,6 +23,10 @@ test: packages plugins
 ## The conformance suite of the providers, or of one: `make conformance PROVIDER=alidns`.
 conformance: packages plugins
 	cargo $(RUNNER) --workspace --test conformance $(PROVIDER)
+
+## The example providers in all languages, built as their authors would. `make test` has the one in Rust.
+examples: packages plugins
+	cargo test --workspace $(WRAPPER) --test blackbox plugin_authors -- --include-ignored
 
 ## Keep what this release writes, in tests/fixtures: its messages, and a member's data directory. All later releases
 ## must read them. What is there is never overwritten.

@@ -40,6 +40,7 @@ mod member_identity;
 mod members_operated;
 mod membership;
 mod operator;
+mod plugin_authors;
 mod plugin_compiler;
 mod plugin_trust;
 mod plugins;

@@ -11,7 +11,7 @@ mod plan_text;
 mod provider_changes;
 mod providers;
 mod records;
-mod secrets;
+pub(crate) mod secrets;
 mod service_changes;
 mod services;
 mod site_changes;

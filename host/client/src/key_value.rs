@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-/// A setting of a policy. The value is JSON where it reads as that, otherwise text.
-pub(crate) fn setting(text: &str) -> Result<(String, Value), String> {
+/// A setting of a plugin. The value is JSON where it reads as that, otherwise text.
+pub fn setting(text: &str) -> Result<(String, Value), String> {
     let (key, value) = label(text)?;
     let value = serde_json::from_str(&value).unwrap_or_else(|_| value.into());
     Ok((key, value))

@@ -36,3 +36,9 @@ pub use command::{ClientCommand, KeyCommand, PluginCommand};
 pub use connection::{DEFAULT_SERVER, SERVER_VARIABLE};
 pub use error::{ClientError, EXIT_CODES};
 pub use login::{CA_VARIABLE, TOKEN_FILE_VARIABLE, TOKEN_VARIABLE};
+
+/// The flags that describe an account, for other commands that take them.
+pub mod flags {
+    pub use crate::dns::secrets::CredentialSources;
+    pub use crate::key_value::setting;
+}

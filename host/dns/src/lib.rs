@@ -10,8 +10,8 @@
 //! * `plan` → `decide`: the desired, owned and existing record sets, and what has to change (pure). `finger`
 //!   looks up their keys in order.
 //! * [`ownership`]: recording which record sets are owned (pure).
-//! * `suite`, `twin`, `fixtures`, with the feature `testing`: what every provider must do, a provider in memory,
-//!   and short texts for record sets.
+//! * [`suite`]: what every provider must do.
+//! * `twin`, `fixtures`, with the feature `testing`: a provider in memory, and short texts for record sets.
 
 #![forbid(unsafe_code)]
 
@@ -29,11 +29,10 @@ mod plan;
 mod provider;
 mod record;
 pub mod single_records;
+pub mod suite;
 
 #[cfg(any(test, feature = "testing"))]
 pub mod fixtures;
-#[cfg(any(test, feature = "testing"))]
-pub mod suite;
 #[cfg(any(test, feature = "testing"))]
 pub mod twin;
 

@@ -1,7 +1,9 @@
 //! What every [`DnsProvider`] must do: one suite, run on the in-memory twin and on real plugins.
 
+#[cfg(any(test, feature = "testing"))]
 mod bench;
 mod contents;
+mod live;
 mod values;
 
 use std::collections::BTreeSet;
@@ -12,7 +14,9 @@ use crate::observe::{Observation, observe};
 use crate::provider::{Caps, Change, DnsProvider, Outcome, PerItem, ProviderError};
 use crate::record::{RecordData, RecordKey, RecordSet, RecordValue};
 
+#[cfg(any(test, feature = "testing"))]
 pub use self::bench::Bench;
+pub use self::live::run_live;
 
 /// The longest wait for a write to show. A service can need longer until it shows everywhere, but a
 /// stand-in, or a server on this host, shows it at once.
@@ -43,7 +47,10 @@ pub struct Report {
 /// # Errors
 /// [`Broken`]: the first violation.
 pub async fn run(provider: &dyn DnsProvider, zone: &ZoneName) -> Result<Report, Broken> {
-    let suite = Suite::of(provider, zone).await?;
+    check_all(&Suite::of(provider, zone).await?).await
+}
+
+async fn check_all(suite: &Suite<'_>) -> Result<Report, Broken> {
     let mut report = Report::default();
     suite.describes_itself().await?;
     suite.lists_the_zone_and_its_lines().await?;
@@ -84,6 +91,8 @@ struct Suite<'a> {
     provider: &'a dyn DnsProvider,
     zone: &'a ZoneName,
     caps: Caps,
+    /// The longest wait for a write to show.
+    settles: Duration,
 }
 
 type Checked = Result<(), Broken>;
@@ -95,6 +104,7 @@ impl<'a> Suite<'a> {
             provider,
             zone,
             caps: caps.map_err(|error| broken("describe", error))?,
+            settles: SETTLES,
         })
     }
 
@@ -534,7 +544,7 @@ impl<'a> Suite<'a> {
         changes: &[Change],
     ) -> Result<Vec<Result<Outcome, ProviderError>>, Broken> {
         let results = self.provider.apply(self.zone, changes).await;
-        tokio::time::sleep(self.caps.settle.min(SETTLES)).await;
+        tokio::time::sleep(self.caps.settle.min(self.settles)).await;
         results.map_err(|error| broken(step, error))
     }
 }

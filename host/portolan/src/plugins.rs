@@ -1,5 +1,5 @@
 //! `portolan plugin`: manages the plugins of a running group, signs plugins, and compiles them, for the daemon and
-//! ahead of it.
+//! ahead of it. The commands for authors are in [`portolan_authoring`].
 
 use std::fs;
 use std::io::{Write as _, stdout};
@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use portolan_authoring::AuthorCommand;
 use portolan_plugins::component_dir;
 use portolan_sandbox::{
     Compiler, Plugin, Sandbox, SandboxOptions, compile_for_parent, plugin_files,
@@ -16,7 +17,7 @@ use prometheus::Registry;
 
 use crate::cli::Options;
 use crate::signing::{Keygen, Sign, Verify};
-use crate::telemetry;
+use crate::telemetry::{self, LogOptions};
 
 /// The directory of compiled plugins within the data directory, unless the configuration names another one.
 const PLUGIN_CACHE: &str = "plugin-cache";
@@ -41,6 +42,9 @@ pub enum PluginCommand {
     #[command(flatten)]
     #[allow(missing_docs)]
     Client(portolan_client::PluginCommand),
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    Author(AuthorCommand),
 }
 
 /// The flags of `portolan plugin compile`.
@@ -70,6 +74,12 @@ impl PluginCommand {
             Self::Verify(command) => command.run(),
             Self::Compiler => Ok(compile_for_parent()?),
             Self::Client(command) => Ok(command.run()?),
+            Self::Author(command) => {
+                // For what plugins log and print.
+                telemetry::start(&LogOptions::default())?;
+                let _ = rustls::crypto::ring::default_provider().install_default();
+                Ok(writeln!(stdout(), "{}", command.run()?)?)
+            }
         }
     }
 }

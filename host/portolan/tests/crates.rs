@@ -72,6 +72,7 @@ const LAYERS: &[&[(&str, &str)]] = &[
         ("api", "HTTP: parses, authorises, answers."),
         ("client", "The commands that ask a daemon over HTTP."),
     ],
+    &[("authoring", "The commands for authors of plugins.")],
     &[("portolan", "The program: configuration, wiring, shutdown.")],
 ];
 

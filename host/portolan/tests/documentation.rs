@@ -29,7 +29,9 @@ fn pages() -> Vec<PathBuf> {
     let root = root();
     let plugins = root.join("plugins");
     let mut pages = [pages_in(&root), pages_in(&root.join("docs"))].concat();
-    pages.extend(pages_in(&plugins));
+    for folder in ["plugins", "wit", "examples/plugins"] {
+        pages.extend(pages_in(&root.join(folder)));
+    }
     for entry in fs::read_dir(&plugins).unwrap() {
         let plugin = entry.unwrap().path();
         if plugin.is_dir() {

@@ -63,7 +63,9 @@ pub enum LoadError {
         found: String,
     },
     /// The component has no manifest.
-    #[error("it has no manifest: put a JSON document into the custom section `portolan:manifest`")]
+    #[error(
+        "it has no manifest: put a JSON document into the custom section `portolan:manifest`, as `portolan plugin pack` does"
+    )]
     NoManifest,
     /// The manifest cannot be used.
     #[error("its manifest is wrong: {0}")]

@@ -6,17 +6,20 @@ use wasmparser::{Encoding, Parser, Payload};
 use crate::{LoadError, Manifest, PluginKind, kind::Export, manifest, schema::Schema};
 
 /// What is known of a component that passed the checks and may be compiled.
-pub(crate) struct Inspected {
-    pub(crate) kind: PluginKind,
+pub struct Inspected {
+    /// What it is for.
+    pub kind: PluginKind,
     pub(crate) export: Export,
-    pub(crate) manifest: Manifest,
+    /// What it says of itself.
+    pub manifest: Manifest,
     /// The schema in the manifest.
     pub(crate) schema: Schema,
-    pub(crate) imports: Vec<String>,
+    /// The interfaces that it imports, sorted.
+    pub imports: Vec<String>,
     /// SHA-256 of the component, in hexadecimal.
-    pub(crate) digest: String,
+    pub digest: String,
     /// The component's size in bytes.
-    pub(crate) size: usize,
+    pub size: usize,
 }
 
 /// Everything that a plugin may import, as linked in [`crate::sandbox`]. [`PluginKind`] restricts
@@ -62,7 +65,10 @@ const OFFERED: &[&str] = &[
 
 /// Reads the imports, exports and manifest of `component`, and rejects anything that cannot be a
 /// plugin.
-pub(crate) fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
+///
+/// # Errors
+/// Why it cannot be one.
+pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
     let broken = |error: wasmparser::BinaryReaderError| LoadError::NotAComponent(error.to_string());
     let mut imports = Vec::new();
     let mut exports = Vec::new();
@@ -77,7 +83,7 @@ pub(crate) fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
                 encoding: Encoding::Module,
                 ..
             } if depth == 0 => {
-                let text = "a core module; build it as a component (target wasm32-wasip2)";
+                let text = "a core module; build it as a component (target wasm32-wasip2, or `wasm-tools component new`)";
                 return Err(LoadError::NotAComponent(text.to_owned()));
             }
             Payload::ModuleSection { .. } | Payload::ComponentSection { .. } => depth += 1,

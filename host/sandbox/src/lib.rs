@@ -59,8 +59,9 @@ pub use error::{
 pub use failures::LastFailure;
 pub use grants::{Grants, HostGrant, HostGrantError};
 pub use guard::Lookup;
+pub use inspect::{Inspected, inspect};
 pub use kind::PluginKind;
-pub use manifest::{CredentialAsk, LimitAsks, Manifest, Rate};
+pub use manifest::{CredentialAsk, LimitAsks, Manifest, Rate, SECTION as MANIFEST_SECTION};
 pub use migration::MigrationPolicy;
 pub use minisign::{KeyError, KeyId, PublicKey, SecretKey, SignatureError};
 pub use options::{Limits, SandboxOptions};

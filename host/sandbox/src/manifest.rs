@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{HostGrant, LoadError, inspect::inspect};
 
 /// The custom section with the manifest, in the component or in a core module inside it.
-pub(crate) const SECTION: &str = "portolan:manifest";
+pub const SECTION: &str = "portolan:manifest";
 
 /// A plugin's manifest, version 1: a JSON document in the custom section
 /// `portolan:manifest`.
@@ -131,7 +131,10 @@ impl Manifest {
     }
 
     /// Reads and checks a manifest.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, LoadError> {
+    ///
+    /// # Errors
+    /// What is wrong with it, and where.
+    pub fn parse(bytes: &[u8]) -> Result<Self, LoadError> {
         let wrong = |reason: String| LoadError::Manifest(reason);
         if bytes.len() > MAX_BYTES {
             return Err(wrong(format!(

@@ -91,7 +91,7 @@ pub use events::{EventKind, SteeringEvent};
 pub use options::SteeringOptions;
 pub use overview::Overview;
 pub use plan_view::{ActionView, PlanView, RefusalView};
-pub use plugin_providers::PluginProviders;
+pub use plugin_providers::{PluginProviders, connect_to};
 pub use services::{OwnerView, ServiceView};
 pub use site_looks::SiteLook;
 pub use sites::{SiteOrder, SiteView};

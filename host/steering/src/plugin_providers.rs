@@ -41,10 +41,10 @@ impl Providers for PluginProviders {
 }
 
 /// Connects an account to this version of its plugin, whether or not that is the one that runs.
-pub(crate) fn connect_to(
-    plugin: &Plugin,
-    account: Account,
-) -> Result<Arc<dyn DnsProvider>, ConnectError> {
+///
+/// # Errors
+/// The field of the account that does not fit the plugin.
+pub fn connect_to(plugin: &Plugin, account: Account) -> Result<Arc<dyn DnsProvider>, ConnectError> {
     let Account {
         binding,
         plugin: name,

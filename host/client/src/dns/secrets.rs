@@ -1,5 +1,6 @@
 //! Reads credentials from places that other users of the machine cannot see.
 
+use std::collections::BTreeMap;
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,13 +16,37 @@ use crate::key_value;
 /// Where credentials come from. Their values are never arguments, which every user of the machine can
 /// see.
 #[derive(Debug, Default, Args)]
-pub struct CredentialFlags {
+pub struct CredentialSources {
     /// A credential and the file that holds it; may be given several times
     #[arg(long, value_name = "NAME=FILE", value_parser = key_value::label)]
     credential_file: Vec<(String, String)>,
     /// A credential and the environment variable that holds it; may be given several times
     #[arg(long, value_name = "NAME=VARIABLE", value_parser = key_value::label)]
     credential_env: Vec<(String, String)>,
+}
+
+impl CredentialSources {
+    /// The credentials by name.
+    ///
+    /// # Errors
+    /// The file or the variable that has none.
+    pub fn read(self) -> Result<BTreeMap<String, SecretString>, ClientError> {
+        let mut credentials = BTreeMap::new();
+        for (name, file) in self.credential_file {
+            credentials.insert(name, from_file(&PathBuf::from(file))?);
+        }
+        for (name, variable) in self.credential_env {
+            credentials.insert(name, from_variable(&variable)?);
+        }
+        Ok(credentials)
+    }
+}
+
+/// The changes to the credentials of an account.
+#[derive(Debug, Default, Args)]
+pub struct CredentialFlags {
+    #[command(flatten)]
+    sources: CredentialSources,
     /// A credential to delete; may be given several times
     #[arg(long, value_name = "NAME")]
     forget_credential: Vec<String>,
@@ -34,12 +59,7 @@ impl CredentialFlags {
         for name in self.forget_credential {
             credentials.insert(name, Value::Null);
         }
-        for (name, file) in self.credential_file {
-            let secret = from_file(&PathBuf::from(file))?;
-            credentials.insert(name, secret.expose_secret().into());
-        }
-        for (name, variable) in self.credential_env {
-            let secret = from_variable(&variable)?;
+        for (name, secret) in self.sources.read()? {
             credentials.insert(name, secret.expose_secret().into());
         }
         Ok(credentials)
@@ -82,9 +102,11 @@ mod tests {
         let file = home.path().join("key");
         fs::write(&file, "hunter2\n").unwrap();
         let flags = CredentialFlags {
-            credential_file: vec![("key".into(), file.display().to_string())],
+            sources: CredentialSources {
+                credential_file: vec![("key".into(), file.display().to_string())],
+                ..CredentialSources::default()
+            },
             forget_credential: vec!["old".into()],
-            ..CredentialFlags::default()
         };
         let expected = json!({"key": "hunter2", "old": null});
         assert_eq!(Value::from(flags.read().unwrap()), expected);

@@ -115,6 +115,28 @@ async fn single_records_keep_the_contract_of_record_sets() {
 }
 
 #[tokio::test]
+async fn the_suite_leaves_a_live_zone_as_it_was() {
+    for (existing, fails_at, step) in [
+        ("www A", 4, "touches the exact key"),
+        ("suite-room A", 1, "reads the zone"),
+        ("@ TXT", 1, "reads the zone"),
+    ] {
+        let records = vec![Record {
+            key: key(existing),
+            ..record(1, 600, 1)
+        }];
+        let provider = RecordSets::new(Service(Mutex::new(State {
+            records: records.clone(),
+            fault: Some((fails_at, ProviderError::Quota("full".into()))),
+            ..State::default()
+        })));
+        let broken = suite::run_live(&provider, &zone()).await.unwrap_err();
+        assert_eq!(broken.step, step, "{broken}");
+        assert_eq!(provider.service.0.lock().records, records);
+    }
+}
+
+#[tokio::test]
 async fn ttls_are_kept_within_the_bounds_of_the_service() {
     let description = Service::default().describe().await.unwrap();
     let mut wanted = set("www A", &["192.0.2.1"]);

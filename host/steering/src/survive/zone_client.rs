@@ -74,7 +74,7 @@ impl ZoneClient {
         self.sets.lock().clear();
         let read = self.read_names(&calls, &names).await;
         let sets = read.map_err(|error| calls.failed("read", error))?;
-        let zone = picture(reading, &sets);
+        let zone = zone_of(reading, &sets);
         *self.sets.lock() = sets;
         Ok(zone)
     }
@@ -285,7 +285,7 @@ fn with_values(
 }
 
 /// The zone, as the state machine needs it.
-fn picture(reading: &Reading, sets: &BTreeMap<RecordKey, RecordSet>) -> Zone {
+fn zone_of(reading: &Reading, sets: &BTreeMap<RecordKey, RecordSet>) -> Zone {
     let values = reading.plan.sites().map(|site| {
         let set = sets.get(&value_key(&reading.plan.value_name(site)));
         let values = set.into_iter().flat_map(|set| &set.data.values);

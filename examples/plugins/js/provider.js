@@ -1,0 +1,63 @@
+// A DNS provider for the service in service.py. wit/records.wit says what each function does.
+
+import { send } from "portolan:plugin/http@0.1.0";
+import { json as settings } from "portolan:plugin/settings@0.1.0";
+
+export const records = {
+  describe: () => ({
+    recordTypes: ["A", "AAAA", "CNAME", "MX", "TXT"],
+    minTtl: 60,
+    maxTtl: 86400,
+    lines: [],
+    needsDefaultLine: false,
+    settleMs: 0,
+  }),
+
+  listZones: () => call("get", "/zones").zones,
+
+  listRecords(zone, name, cursor) {
+    const page = call("get", `/zones/${zone}/records?name=${encodeURIComponent(name ?? "")}&page=${cursor ?? 1}`);
+    return { records: page.records.map(fromApi), next: page.next };
+  },
+
+  addRecord(zone, item) {
+    call("post", `/zones/${zone}/records`, toApi(item));
+  },
+
+  updateRecord(zone, item) {
+    call("put", `/zones/${zone}/records/${item.id}`, toApi(item));
+  },
+
+  deleteRecord(zone, item) {
+    call("delete", `/zones/${zone}/records/${item.id}`);
+  },
+};
+
+const fromApi = ({ id, name, type, ttl, content }) => ({ id, name, rtype: type, line: "default", ttl, content });
+const toApi = ({ name, rtype, ttl, content }) => ({ name, type: rtype, ttl, content });
+
+// Sends one request, and returns the JSON of its response.
+function call(method, path, body) {
+  const url = JSON.parse(settings()).url + path;
+  // The daemon replaces {{token}} with the credential of that name.
+  const headers = [["authorization", "Bearer {{token}}"], ["content-type", "application/json"]];
+  let response;
+  try {
+    response = send({ method, url, headers, body: encode(body ? JSON.stringify(body) : "") });
+  } catch (error) {
+    throw { tag: "no-response", val: error.payload };
+  }
+  const message = decode(response.body);
+  const retryAfter = new Map(response.headers).get("retry-after");
+  const refused = { tag: "refused", val: { status: response.status, message, retryAfter } };
+  if (response.status >= 300) throw refused;
+  try {
+    return JSON.parse(message || "null");
+  } catch {
+    throw refused;
+  }
+}
+
+// UTF-8. QuickJS has neither TextEncoder nor TextDecoder.
+const encode = (text) => Uint8Array.from(unescape(encodeURIComponent(text)), (byte) => byte.charCodeAt(0));
+const decode = (bytes) => decodeURIComponent(escape(Array.from(bytes, (byte) => String.fromCharCode(byte)).join("")));

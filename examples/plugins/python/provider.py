@@ -1,0 +1,67 @@
+"""A DNS provider for the service in service.py. wit/records.wit says what each method does."""
+
+# The component has only the modules that are imported here, at the top.
+import json
+from urllib.parse import urlencode
+
+from componentize_py_types import Err
+from wit_world import exports
+from wit_world.exports.records import DnsRecord, Failure_NoResponse, Failure_Refused, Page, Refusal, Service
+from wit_world.imports import http, settings
+from wit_world.imports.http import Method
+
+
+class Records(exports.Records):
+    def describe(self):
+        return Service(
+            record_types=["A", "AAAA", "CNAME", "MX", "TXT"],
+            min_ttl=60,
+            max_ttl=86400,
+            lines=[],
+            needs_default_line=False,
+            settle_ms=0,
+        )
+
+    def list_zones(self):
+        return call(Method.GET, "/zones")["zones"]
+
+    def list_records(self, zone, name, cursor):
+        query = urlencode({"name": name or "", "page": cursor or 1})
+        page = call(Method.GET, f"/zones/{zone}/records?{query}")
+        return Page(records=[from_api(record) for record in page["records"]], next=page["next"])
+
+    def add_record(self, zone, item):
+        call(Method.POST, f"/zones/{zone}/records", to_api(item))
+
+    def update_record(self, zone, item):
+        call(Method.PUT, f"/zones/{zone}/records/{item.id}", to_api(item))
+
+    def delete_record(self, zone, item):
+        call(Method.DELETE, f"/zones/{zone}/records/{item.id}")
+
+
+def from_api(record):
+    return DnsRecord(record["id"], record["name"], record["type"], "default", record["ttl"], record["content"])
+
+
+def to_api(item):
+    return {"name": item.name, "type": item.rtype, "ttl": item.ttl, "content": item.content}
+
+
+def call(method, path, body=None):
+    """Sends one request, and returns the JSON of its response."""
+    url = json.loads(settings.json())["url"] + path
+    # The daemon replaces {{token}} with the credential of that name.
+    headers = [("authorization", "Bearer {{token}}"), ("content-type", "application/json")]
+    try:
+        response = http.send(http.Request(method, url, headers, json.dumps(body).encode() if body else b""))
+    except Err as error:
+        raise Err(Failure_NoResponse(error.value))
+    text = response.body.decode(errors="replace")
+    refused = Failure_Refused(Refusal(response.status, text, dict(response.headers).get("retry-after")))
+    if response.status >= 300:
+        raise Err(refused)
+    try:
+        return json.loads(text or "null")
+    except ValueError:
+        raise Err(refused)

@@ -1,0 +1,40 @@
+//! The commands.
+
+use clap::Subcommand;
+
+use crate::component::{Inspect, Pack};
+use crate::error::AuthorError;
+use crate::new::New;
+use crate::run::{Run, Test};
+
+/// What authors do with plugins.
+#[derive(Debug, Subcommand)]
+pub enum AuthorCommand {
+    /// Create a folder with a DNS provider that builds and passes its tests, to start from
+    New(New),
+    /// Put a manifest into a component, which makes it a plugin
+    Pack(Pack),
+    /// Show what a plugin is and what it asks for, without running it
+    Inspect(Inspect),
+    /// Call a DNS provider in the sandbox, without a daemon
+    Run(Run),
+    /// Run the conformance suite on a DNS provider, in a zone that it may change
+    Test(Test),
+}
+
+impl AuthorCommand {
+    /// Runs the command, and returns what to print.
+    ///
+    /// # Errors
+    /// A sentence for the author.
+    pub fn run(self) -> Result<String, AuthorError> {
+        let runtime = || tokio::runtime::Runtime::new().map_err(AuthorError::Runtime);
+        match self {
+            Self::New(command) => command.run(),
+            Self::Pack(command) => command.run(),
+            Self::Inspect(command) => command.run(),
+            Self::Run(command) => runtime()?.block_on(command.run()),
+            Self::Test(command) => runtime()?.block_on(command.run()),
+        }
+    }
+}

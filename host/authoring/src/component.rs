@@ -1,0 +1,123 @@
+//! `portolan plugin pack` and `inspect`.
+
+use std::fs;
+use std::path::PathBuf;
+
+use clap::Args;
+use portolan_sandbox::{LoadError, MANIFEST_SECTION, Package, inspect};
+use serde_json::json;
+use wasm_encoder::{CustomSection, Section as _};
+
+use crate::error::AuthorError;
+use crate::output::Output;
+
+/// What standard libraries import whether a plugin uses it or not. In the sandbox it reaches nothing but the log.
+const INERT: [&str; 4] = ["wasi:cli/", "wasi:filesystem/", "wasi:io/", "wasi:sockets/"];
+
+/// The flags of `portolan plugin pack`.
+#[derive(Debug, Args)]
+pub struct Pack {
+    /// The component (.wasm), as the tools of its language have built it
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// The manifest (JSON)
+    #[arg(long, value_name = "FILE", default_value = "manifest.json")]
+    manifest: PathBuf,
+    /// Where the plugin goes [default: NAME.wasm, with the name in the manifest]
+    #[arg(long = "output", short = 'o', value_name = "FILE")]
+    target: Option<PathBuf>,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Pack {
+    /// Writes nothing unless the result passes the daemon's checks.
+    pub(crate) fn run(self) -> Result<String, AuthorError> {
+        let read = |path| fs::read(path).map_err(AuthorError::file("read", path));
+        let mut component = read(self.file.as_path())?;
+        match inspect(&component) {
+            Err(LoadError::NoManifest) => {}
+            Err(error) => return Err(AuthorError::component(&self.file)(error)),
+            Ok(_) => {
+                let file = self.file.display();
+                let reason =
+                    format!("{file} has a manifest already; build it again to give it another one");
+                return Err(AuthorError::Argument(reason));
+            }
+        }
+        let section = CustomSection {
+            name: MANIFEST_SECTION.into(),
+            data: read(&self.manifest)?.into(),
+        };
+        section.append_to(&mut component);
+        let plugin = inspect(&component).map_err(AuthorError::component(&self.file))?;
+        let (name, version) = (&plugin.manifest.name, &plugin.manifest.version);
+        let target = self.target.unwrap_or_else(|| format!("{name}.wasm").into());
+        fs::write(&target, component).map_err(AuthorError::file("write", &target))?;
+        let file = target.display().to_string();
+        let json = json!({"file": file, "name": name, "version": version, "digest": plugin.digest});
+        Ok(self
+            .output
+            .choose(format!("{file} is the plugin {name} {version}"), &json))
+    }
+}
+
+/// The flags of `portolan plugin inspect`.
+#[derive(Debug, Args)]
+pub struct Inspect {
+    /// The plugin (.wasm)
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Inspect {
+    pub(crate) fn run(self) -> Result<String, AuthorError> {
+        let package = Package::read(&self.file).map_err(AuthorError::file("read", &self.file))?;
+        let plugin = inspect(&package.component).map_err(AuthorError::component(&self.file))?;
+        let is_inert = |import: &&String| INERT.iter().any(|it| import.starts_with(it));
+        let (inert, imports): (Vec<_>, Vec<_>) = plugin.imports.iter().partition(is_inert);
+        let manifest = &plugin.manifest;
+        let settings = manifest.settings["properties"].as_object();
+        let signature = match package.signature {
+            Some(_) => "beside it; `portolan plugin verify` checks it",
+            None => "none",
+        };
+        let rows = [
+            ("plugin", format!("{} {}", manifest.name, manifest.version)),
+            ("description", manifest.description.clone()),
+            ("world", format!("{} ({})", manifest.world, plugin.kind)),
+            ("hosts", list(&manifest.hosts)),
+            (
+                "credentials",
+                list(manifest.credentials.iter().map(|it| &it.name)),
+            ),
+            (
+                "settings",
+                list(settings.into_iter().flat_map(|it| it.keys())),
+            ),
+            ("imports", list(&imports)),
+            ("inert imports", inert.len().to_string()),
+            ("size", format!("{} bytes", plugin.size)),
+            ("digest", plugin.digest.clone()),
+            ("signature", signature.to_owned()),
+        ];
+        // A foreign manifest must not add rows, or steer the terminal.
+        let rows =
+            rows.map(|(name, value)| format!("{name:15}{}", value.replace(char::is_control, " ")));
+        let json = json!({
+            "manifest": manifest, "kind": plugin.kind, "imports": imports, "inert_imports": inert,
+            "size": plugin.size, "digest": plugin.digest, "has_signature": package.signature.is_some(),
+        });
+        Ok(self.output.choose(rows.join("\n"), &json))
+    }
+}
+
+fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+    let items: Vec<String> = items.into_iter().map(|it| it.to_string()).collect();
+    match items.is_empty() {
+        true => "none".to_owned(),
+        false => items.join(", "),
+    }
+}

@@ -1,0 +1,91 @@
+//! Why a command failed.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use portolan_client::ClientError;
+use portolan_dns::suite::Broken;
+use portolan_dns::{ConnectError, ProviderError};
+use portolan_sandbox::{LoadError, SetupError};
+
+/// The name of the account that the flags describe.
+pub(crate) const BINDING: &str = "trial";
+
+/// Why a command for authors failed.
+#[derive(Debug, thiserror::Error)]
+pub enum AuthorError {
+    /// A file or a folder cannot be used.
+    #[error("cannot {action} {}: {error}", path.display())]
+    File {
+        /// What was tried.
+        action: &'static str,
+        /// With what.
+        path: PathBuf,
+        /// The system's error.
+        error: io::Error,
+    },
+    /// The daemon would refuse the component.
+    #[error("{}: {error}", path.display())]
+    Component {
+        /// Its file.
+        path: PathBuf,
+        /// Why.
+        error: LoadError,
+    },
+    /// An argument is wrong.
+    #[error("{0}")]
+    Argument(String),
+    /// A credential cannot be read.
+    #[error(transparent)]
+    Credential(#[from] ClientError),
+    /// The flags do not fit the plugin's manifest.
+    #[error("{0}; see --setting, --credential-file and --host")]
+    Account(ConnectError),
+    /// The provider has failed.
+    #[error("{}", with_flags(.0))]
+    Provider(ProviderError),
+    /// The conformance suite has failed.
+    #[error("the suite fails at the step \"{}\": {}", .0.step, with_flags(&.0.message))]
+    Suite(Broken),
+    /// The sandbox cannot be started.
+    #[error(transparent)]
+    Sandbox(#[from] SetupError),
+    /// Its threads cannot be started.
+    #[error("cannot start the runtime: {0}")]
+    Runtime(io::Error),
+}
+
+impl AuthorError {
+    pub(crate) fn file(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+        move |error| Self::File {
+            action,
+            path: path.to_owned(),
+            error,
+        }
+    }
+
+    pub(crate) fn component(path: &Path) -> impl FnOnce(LoadError) -> Self {
+        move |error| Self::Component {
+            path: path.to_owned(),
+            error,
+        }
+    }
+}
+
+// Not `#[from]`: as the source, the error would be printed twice.
+impl From<ProviderError> for AuthorError {
+    fn from(error: ProviderError) -> Self {
+        Self::Provider(error)
+    }
+}
+
+/// A denial names the command that changes an account of a daemon. Here, flags do that.
+fn with_flags(error: &impl ToString) -> String {
+    error
+        .to_string()
+        .replace(
+            &format!("portolan dns providers grant {BINDING} "),
+            "--host ",
+        )
+        .replace(&format!("portolan dns providers set {BINDING} "), "")
+}

@@ -1,0 +1,157 @@
+//! An author starts a provider with `portolan plugin new`, tests it, and has a daemon change a record with it.
+
+use std::fs;
+use std::path::Path;
+use std::process::Stdio;
+
+use portolan_tests::{Daemon, binary, built_plugins, eventually};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, Command};
+
+use crate::access::ran;
+
+/// Starts the made-up service. Returns it with its URL and its token.
+async fn service(folder: &Path) -> (Child, String, String) {
+    let mut command = Command::new("python3");
+    command.arg(folder.join("service.py")).kill_on_drop(true);
+    let mut service = command.stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(service.stdout.as_mut().unwrap()).lines();
+    let line = lines.next_line().await.unwrap().unwrap();
+    let values = line.strip_prefix("export URL=").unwrap();
+    let (url, token) = values.split_once(" TOKEN=").unwrap();
+    (service, url.to_owned(), token.to_owned())
+}
+
+async fn a_new_provider_changes_a_record(language: &str) {
+    let home = TempDir::new().unwrap();
+    let (folder, cache) = (home.path().join("acme"), home.path().to_str().unwrap());
+    let acme = folder.display();
+    ran(&format!("plugin new --lang {language} {acme}"), &[])
+        .await
+        .done();
+    let mut make = Command::new("make");
+    make.arg("test")
+        .current_dir(&folder)
+        .env_remove("MAKEFLAGS");
+    make.env("PORTOLAN", binary()).env("XDG_CACHE_HOME", cache);
+    let made = make.output().await.unwrap();
+    let said = String::from_utf8([made.stdout, made.stderr].concat()).unwrap();
+    assert!(said.contains("passes the conformance suite"), "{said}");
+
+    let (_service, url, token) = service(&folder).await;
+    let compiled = format!("{cache}/portolan");
+    let mut member = Daemon::new(home.path(), 1).variable("PORTOLAN_SANDBOX_CACHE_DIR", &compiled);
+    member.start_ready().await;
+    let server = member.address();
+    let shell = [
+        ("PORTOLAN_SERVER", &*server),
+        ("XDG_CACHE_HOME", cache),
+        ("TOKEN", &token),
+        ("WRONG", "another-token"),
+    ];
+    let portolan = async |line: String| ran(&line, &shell).await;
+    let account = format!("--zone scratch.test --setting url={url} --credential-env token");
+    let read = format!("plugin run {acme}/plugin.wasm read {account}");
+
+    // What goes wrong at first says what to do.
+    let denied = portolan(format!("{read}=TOKEN")).await.refused();
+    assert!(
+        denied.ends_with(&format!("to grant it: --host {url}\n")),
+        "{denied}"
+    );
+    let wrong = portolan(format!("{read}=WRONG --host {url}"))
+        .await
+        .refused();
+    assert!(
+        wrong.contains("refuses the credential: the service answers 401"),
+        "{wrong}"
+    );
+    let pack = format!(
+        "plugin pack {acme}/component.wasm --manifest {acme}/Makefile -o {acme}/plugin.wasm"
+    );
+    assert!(portolan(pack).await.refused().contains("it is not JSON"));
+
+    portolan(format!("plugin install {acme}/plugin.wasm"))
+        .await
+        .done();
+    portolan(format!(
+        "dns providers set acme --plugin acme {account}=TOKEN --host {url}"
+    ))
+    .await
+    .done();
+    for (rtype, value) in [
+        ("A", "192.0.2.1"),
+        ("A", "192.0.2.2"),
+        ("CNAME", "a.example"),
+    ] {
+        let records =
+            json!({"records": [{"name": "www", "type": rtype, "ttl": 5, "values": [value]}]});
+        let reply = member
+            .client()
+            .put("/api/v1/dns/zones/scratch.test/records", &records)
+            .await;
+        assert_eq!(reply.status / 100, 2, "{}", reply.body);
+        eventually(
+            "the service has the record, with its smallest TTL",
+            async || {
+                let zone = portolan(format!("{read}=TOKEN --host {url}")).await.done();
+                let is_there = zone == format!("www.scratch.test {rtype} 60s {value}\n");
+                is_there.then_some(()).ok_or(zone)
+            },
+        )
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_new_provider_in_rust_changes_a_record() {
+    a_new_provider_changes_a_record("rust").await;
+}
+
+#[tokio::test]
+#[ignore = "compiling it takes a minute: `make examples`"]
+async fn a_new_provider_in_python_changes_a_record() {
+    a_new_provider_changes_a_record("python").await;
+}
+
+#[tokio::test]
+#[ignore = "it needs Node.js: `make examples`"]
+async fn a_new_provider_in_javascript_changes_a_record() {
+    a_new_provider_changes_a_record("js").await;
+}
+
+#[tokio::test]
+async fn a_new_provider_needs_a_good_name_and_overwrites_nothing() {
+    let home = TempDir::new().unwrap();
+    let new = async |name| ran(&format!("plugin new {}/{name}", home.path().display()), &[]).await;
+    assert!(new("Acme_DNS").await.refused().contains("lower-case"));
+    assert_eq!(fs::read_dir(&home).unwrap().count(), 0);
+    new("acme").await.done();
+    let source = home.path().join("acme/src/lib.rs");
+    fs::write(&source, "mine").unwrap();
+    assert!(new("acme").await.refused().contains("exists"));
+    assert_eq!(fs::read_to_string(source).unwrap(), "mine");
+}
+
+#[tokio::test]
+async fn a_plugin_shows_what_it_asks_for_and_is_not_packed_twice() {
+    let file = built_plugins().join("powerdns.wasm");
+    let plugin = async |line| ran(&format!("plugin {line} {}", file.display()), &[]).await;
+    let text = plugin("inspect").await.done();
+    assert!(text.contains("\ncredentials    api-key\n"), "{text}");
+    let json: Value = serde_json::from_str(&plugin("inspect --json").await.done()).unwrap();
+    assert_eq!(json["size"], fs::metadata(&file).unwrap().len());
+    let imports = json["imports"].to_string();
+    assert!(
+        imports.contains("plugin/http") && !imports.contains("wasi:cli"),
+        "{json}"
+    );
+    assert!(
+        plugin("pack")
+            .await
+            .refused()
+            .contains("has a manifest already")
+    );
+}
