@@ -64,6 +64,7 @@ impl RealStage {
     /// A group with this setup, and a cluster of these servers.
     pub(crate) async fn of(setup: Setup, nodes: Vec<RedisServer>, per_shard: usize) -> Self {
         let group = group_with_cluster(setup, addrs(&nodes), per_shard).await;
+        have_met(&nodes, nodes.len() / per_shard).await;
         Self {
             group,
             net: (),
@@ -81,6 +82,26 @@ impl RealStage {
         let mut nodes = self.nodes.iter_mut();
         let found = nodes.find(|node| node.addr() == addr);
         found.unwrap_or_else(|| panic!("no server at {addr}"))
+    }
+}
+
+/// Waits until every server has heard from all others, and knows their roles. One that is still meeting an address
+/// takes in whatever answers there, and none votes for a replica that it takes for a master.
+async fn have_met(nodes: &[RedisServer], shards: usize) {
+    let is_heard = |line: &&str| {
+        let words: Vec<&str> = line.split(' ').collect();
+        let (flags, last_pong) = (words[2], words[5]);
+        flags.contains("myself") || last_pong != "0"
+    };
+    for node in nodes {
+        eventually("the servers have met", async || {
+            let text = node.call(&["CLUSTER", "NODES"]).await.text();
+            let has_met = !text.contains("handshake")
+                && text.lines().filter(is_heard).count() == nodes.len()
+                && text.matches("master").count() == shards;
+            has_met.then_some(()).ok_or(text)
+        })
+        .await;
     }
 }
 
