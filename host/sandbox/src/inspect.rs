@@ -69,6 +69,11 @@ const OFFERED: &[&str] = &[
 /// # Errors
 /// Why it cannot be one.
 pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
+    // The parser says this in a dozen lines.
+    if !component.starts_with(b"\0asm") {
+        let text = "it does not begin with the magic number of WebAssembly";
+        return Err(LoadError::NotAComponent(text.to_owned()));
+    }
     let broken = |error: wasmparser::BinaryReaderError| LoadError::NotAComponent(error.to_string());
     let mut imports = Vec::new();
     let mut exports = Vec::new();
