@@ -171,7 +171,11 @@ impl Iterator for Pieces {
 
 /// A record's value, which is text: only `/write` writes to the user's space, and it only takes text.
 fn text(record: &Record) -> Cow<'_, str> {
-    String::from_utf8_lossy(&record.value)
+    // For valid text, the strict check is the faster one.
+    match str::from_utf8(&record.value) {
+        Ok(text) => text.into(),
+        Err(_) => String::from_utf8_lossy(&record.value),
+    }
 }
 
 /// Appends a JSON string.

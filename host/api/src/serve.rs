@@ -143,7 +143,8 @@ pub async fn serve(
                     let server = Server {
                         gate: gate.clone(),
                         security: security.clone(),
-                        stop: stop.clone(),
+                        // Its own, because every poll takes the token's lock.
+                        stop: stop.child_token(),
                     };
                     connections.spawn(server.connection(stream));
                 }

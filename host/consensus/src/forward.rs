@@ -82,8 +82,14 @@ impl Member {
                 .read_index_as_leader()
                 .await
                 .map(ForwardReply::ReadIndex),
-            (Some(id), _) if id == self.id() => self.lead(request.clone()).await,
-            (Some(id), _) => self.forward(id, request, deadline).await,
+            (Some(id), Forward::Write(txn))
+                if id == self.id() && self.0.leadership.borrow().is_self =>
+            {
+                self.write(txn.clone()).await.map(ForwardReply::Written)
+            }
+            // Boxed, so that the leader's writes do not allocate room for these.
+            (Some(id), _) if id == self.id() => Box::pin(self.lead(request.clone())).await,
+            (Some(id), _) => Box::pin(self.forward(id, request, deadline)).await,
             (None, _) if self.0.group.cluster().is_none() => Err(Error::NotInitialised {
                 id: self.id(),
                 addr: self.advertise().to_owned(),

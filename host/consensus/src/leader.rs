@@ -56,9 +56,9 @@ impl Member {
         }
     }
 
-    async fn write(&self, txn: std::sync::Arc<Txn>) -> Result<Revision, Error> {
+    pub(crate) async fn write(&self, txn: std::sync::Arc<Txn>) -> Result<Revision, Error> {
         self.check_room(&txn)?;
-        let write = self.0.raft.client_write(Command(txn));
+        let write = self.0.write_gate.write(Command(txn));
         let unknown = || Error::UnknownOutcome {
             what: "the write".into(),
             waited_ms: WRITE_TIMEOUT.as_millis() as u64,
@@ -67,7 +67,7 @@ impl Member {
             .await
             .map_err(|_| unknown())?
             .map_err(|error| self.write_error(error, "the write"))?;
-        match response.data {
+        match response.response {
             Outcome::Applied => Ok(Revision(response.log_id.index)),
             Outcome::GuardFailed {
                 space,

@@ -67,6 +67,7 @@ mod unsound;
 mod versions;
 mod voters;
 mod workers;
+mod write_gate;
 
 pub use clock::now_ms;
 pub use contents::Contents;

@@ -29,6 +29,7 @@ use crate::round_trips::RoundTrips;
 use crate::strangers::Strangers;
 use crate::telemetry::Telemetry;
 use crate::workers::Workers;
+use crate::write_gate::WriteGate;
 
 /// How long a read or a write may take, including the wait for a leader.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -52,6 +53,7 @@ pub(crate) struct Inner {
     pub options: RaftOptions,
     pub limits: Limits,
     pub gate: ReadGate,
+    pub write_gate: WriteGate,
     pub telemetry: Arc<Telemetry>,
     pub round_trips: RoundTrips,
     pub strangers: Strangers,
@@ -349,6 +351,9 @@ impl Member {
             return Ok(());
         }
         let index = self.0.gate.index().await?;
+        if self.0.store.has_applied(index) {
+            return Ok(());
+        }
         match tokio::time::timeout(REQUEST_TIMEOUT, self.0.store.applied_to(index)).await {
             Ok(()) => Ok(()),
             Err(_) => Err(Error::NoLeader {

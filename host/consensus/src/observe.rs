@@ -18,6 +18,8 @@ use crate::telemetry::Telemetry;
 
 /// How often the gauges are updated.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// How often the core is checked for its end. Its metrics change with every message.
+const END_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Keeps `leadership` up to date until the core ends.
 pub(crate) async fn follow_leadership(
@@ -129,6 +131,7 @@ async fn core_ended(raft: &Raft) -> String {
         if let Err(fatal) = &metrics.borrow_watched().running_state {
             return fatal.to_string();
         }
+        tokio::time::sleep(END_INTERVAL).await;
         // A core that panics reports no error.
         if metrics.changed().await.is_err() {
             return "it panicked; the log names the place".into();

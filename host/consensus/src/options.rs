@@ -132,7 +132,7 @@ impl RaftOptions {
             election_timeout_max: election_max_ms,
             // Snapshots are sent in pieces that have their own timeouts (peers/network.rs).
             install_snapshot_timeout: 10 * 60 * 1_000,
-            max_payload_entries: 1_024,
+            max_payload_entries: crate::write_gate::ROUND as u64,
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_after),
             max_in_snapshot_log_to_keep: self.log_keep,
             // Each purge writes a log record, so entries are purged in batches.

@@ -38,6 +38,7 @@ use crate::telemetry::Telemetry;
 use crate::tls::upkeep;
 use crate::versions::Versions;
 use crate::workers::Workers;
+use crate::write_gate::WriteGate;
 
 impl Member {
     /// Opens the data directory and starts the member. With an empty directory it does what
@@ -135,6 +136,7 @@ impl Member {
             options: options.raft,
             limits: options.limits,
             gate,
+            write_gate: WriteGate::start(raft.clone()),
             telemetry: telemetry.clone(),
             round_trips: RoundTrips::default(),
             strangers: Strangers::new(),

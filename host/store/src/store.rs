@@ -17,7 +17,7 @@ pub struct Store {
     state: RwLock<State>,
     /// Locked after `state`, never before it.
     unwritten: Mutex<HashMap<(Space, Key), Option<Record>>>,
-    history: Arc<History>,
+    history: History,
     applied: watch::Sender<u64>,
 }
 
@@ -74,6 +74,11 @@ impl Store {
     /// The whole state as it is now.
     pub fn image(&self) -> Image {
         Image(Arc::new(self.state.read().clone()))
+    }
+
+    /// Whether the entry at `index` is applied here.
+    pub fn has_applied(&self, index: u64) -> bool {
+        *self.applied.borrow() >= index
     }
 
     /// Waits until the entry at `index` is applied here.

@@ -1,17 +1,15 @@
 //! Watches: all changes below a prefix, in order.
 //!
-//! Recent changes stay in one bounded history that every watch reads at its own pace. A watch that falls
-//! behind the history gets an error and must read the state again; it never blocks a writer.
+//! Recent changes stay in a bounded history for each space, which every watch reads at its own pace. A watch that
+//! falls behind the history gets an error and must read the state again; it never blocks a writer.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
-use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::types::{Event, Revision, Space};
 
-/// How many changes are kept.
+/// How many changes of one space are kept.
 const MAX_EVENTS: usize = 16_384;
 /// How many bytes of keys and values they may hold.
 const MAX_BYTES: usize = 16 << 20;
@@ -55,72 +53,65 @@ impl Ring {
     fn next(&self) -> u64 {
         self.first + self.events.len() as u64
     }
+
+    fn push(&mut self, event: Event) {
+        self.bytes += event_bytes(&event);
+        self.events.push_back(event);
+        while (self.events.len() > MAX_EVENTS || self.bytes > MAX_BYTES)
+            && let Some(dropped) = self.events.pop_front()
+        {
+            self.bytes -= event_bytes(&dropped);
+            self.first += 1;
+            self.complete_after = dropped.revision;
+        }
+    }
 }
 
-/// The recent changes of all spaces.
-pub(crate) struct History {
-    ring: RwLock<Ring>,
-    /// The number of the next event: wakes the watches.
-    next: watch::Sender<u64>,
-}
+/// The recent changes, by space: a busy one neither wakes the watches of the others, nor pushes their changes out.
+pub(crate) struct History([watch::Sender<Ring>; Space::ALL.len()]);
 
 impl History {
     /// A history that begins right after `revision`.
-    pub(crate) fn starting_after(revision: Revision) -> Arc<Self> {
-        let ring = Ring::starting_after(revision, 0);
-        Arc::new(Self {
-            ring: RwLock::new(ring),
-            next: watch::Sender::new(0),
-        })
+    pub(crate) fn starting_after(revision: Revision) -> Self {
+        Self(Space::ALL.map(|_| watch::Sender::new(Ring::starting_after(revision, 0))))
     }
 
-    /// Adds changes, oldest first.
-    pub(crate) fn extend(&self, events: impl IntoIterator<Item = Event>) {
-        let mut ring = self.ring.write();
-        for event in events {
-            ring.bytes += event_bytes(&event);
-            ring.events.push_back(event);
+    /// Adds changes, oldest first. The watches of a space get all of theirs at once.
+    pub(crate) fn extend(&self, events: impl Into<Vec<Event>>) {
+        let mut events = events.into();
+        while let Some(space) = events.first().map(|event| event.space) {
+            let own = events.extract_if(.., |event| event.space == space);
+            self.0[space as usize].send_modify(|ring| own.for_each(|event| ring.push(event)));
         }
-        while ring.events.len() > MAX_EVENTS || ring.bytes > MAX_BYTES {
-            let Some(dropped) = ring.events.pop_front() else {
-                break;
-            };
-            ring.bytes -= event_bytes(&dropped);
-            ring.first += 1;
-            ring.complete_after = dropped.revision;
-        }
-        self.next.send_replace(ring.next());
     }
 
     /// Drops everything: a snapshot has moved the state to `revision`.
     pub(crate) fn restart_after(&self, revision: Revision) {
-        let mut ring = self.ring.write();
-        *ring = Ring::starting_after(revision, ring.next() + 1);
-        self.next.send_replace(ring.next());
+        for space in &self.0 {
+            space.send_modify(|ring| *ring = Ring::starting_after(revision, ring.next() + 1));
+        }
     }
 
     /// Ends all watches.
     pub(crate) fn close(&self) {
-        let mut ring = self.ring.write();
-        ring.closed = true;
-        self.next.send_replace(ring.next());
+        for space in &self.0 {
+            space.send_modify(|ring| ring.closed = true);
+        }
     }
 
-    pub(crate) fn watch(self: &Arc<Self>, space: Space, prefix: String, from: Revision) -> Watch {
-        let ring = self.ring.read();
+    pub(crate) fn watch(&self, space: Space, prefix: String, from: Revision) -> Watch {
+        let space = &self.0[space as usize];
+        let ring = space.borrow();
         let cursor = if from < ring.complete_after {
             Cursor::Lost
         } else {
             let seen = ring.events.partition_point(|event| event.revision <= from);
             Cursor::At(ring.first + seen as u64)
         };
-        drop(ring);
         Watch {
-            history: self.clone(),
-            space,
+            ring: space.subscribe(),
             prefix,
             cursor,
-            next: self.next.subscribe(),
         }
     }
 }
@@ -136,11 +127,9 @@ enum Cursor {
 
 /// A watch of one prefix; made by [`Store::watch`](crate::Store::watch).
 pub struct Watch {
-    history: Arc<History>,
-    space: Space,
+    ring: watch::Receiver<Ring>,
     prefix: String,
     cursor: Cursor,
-    next: watch::Receiver<u64>,
 }
 
 impl Watch {
@@ -151,17 +140,16 @@ impl Watch {
     /// member stops. Calling again does not help.
     pub async fn next(&mut self) -> Result<Event, WatchError> {
         loop {
-            self.next.borrow_and_update();
             if let Some(event) = self.read()? {
                 return Ok(event);
             }
-            self.next.changed().await.map_err(|_| WatchError::Closed)?;
+            self.ring.changed().await.map_err(|_| WatchError::Closed)?;
         }
     }
 
     /// The next change, if there is one already.
     fn read(&mut self) -> Result<Option<Event>, WatchError> {
-        let ring = self.history.ring.read();
+        let ring = self.ring.borrow_and_update();
         if ring.closed {
             return Err(WatchError::Closed);
         }
@@ -176,7 +164,7 @@ impl Watch {
             return Err(lost);
         };
         for (offset, event) in ring.events.iter().enumerate().skip(skip as usize) {
-            if event.space == self.space && event.key.starts_with(&self.prefix) {
+            if event.key.starts_with(&self.prefix) {
                 self.cursor = Cursor::At(ring.first + offset as u64 + 1);
                 return Ok(Some(event.clone()));
             }
@@ -250,6 +238,17 @@ mod tests {
         // The next one can begin right there.
         let mut again = history.watch(Space::User, String::new(), Revision(5));
         assert_eq!(again.next().await.unwrap().revision, Revision(6));
+    }
+
+    #[tokio::test]
+    async fn a_busy_space_costs_the_watches_of_another_nothing() {
+        let history = History::starting_after(Revision(0));
+        let mut watch = history.watch(Space::System, String::new(), Revision(0));
+        history.extend([event(1, Space::System, "k")]);
+        for revision in 2..MAX_EVENTS as u64 + 5 {
+            history.extend([event(revision, Space::User, "k")]);
+        }
+        assert_eq!(watch.next().await, Ok(event(1, Space::System, "k")));
     }
 
     #[tokio::test]
