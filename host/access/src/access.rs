@@ -83,7 +83,7 @@ impl Access {
         let work = async {
             tokio::join!(
                 self.follow(),
-                self.write_uses(),
+                self.uses.write(&self.documents),
                 self.write_audit(),
                 self.tidy()
             );

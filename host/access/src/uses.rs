@@ -5,11 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
-use portolan_consensus::documents::encode;
+use portolan_consensus::documents::{Documents, encode};
 use portolan_consensus::{Revision, Space, Txn};
 use tokio::sync::Notify;
 
-use crate::access::Access;
 use crate::book::{Known, TOKENS, USES};
 use crate::holder::LastUse;
 
@@ -42,14 +41,12 @@ impl Uses {
             self.news.notify_one();
         }
     }
-}
 
-impl Access {
     /// Writes what is noted, for ever. A use that cannot be written is forgotten: the next one comes.
-    pub(crate) async fn write_uses(&self) {
+    pub(crate) async fn write(&self, documents: &Documents) {
         loop {
-            self.uses.news.notified().await;
-            let waiting = std::mem::take(&mut *self.uses.waiting.lock());
+            self.news.notified().await;
+            let waiting = std::mem::take(&mut *self.waiting.lock());
             for (name, (token, at_ms)) in waiting {
                 // The guard keeps a use from outliving its token.
                 let txn = Txn::new()
@@ -59,7 +56,7 @@ impl Access {
                         format!("{USES}{name}"),
                         encode(&LastUse { at_ms }),
                     );
-                if let Err(error) = self.documents.commit(txn).await {
+                if let Err(error) = documents.commit(txn).await {
                     tracing::debug!(%name, %error, "the use of a token was not written");
                 }
             }

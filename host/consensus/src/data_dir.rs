@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use crate::error::StartError;
-use crate::features::FeatureLevel;
+use crate::feature_level::FeatureLevel;
 use crate::files::write_atomically;
 use crate::key::ClusterKey;
 use crate::tls::files::TlsDir;

@@ -1,116 +1,14 @@
 //! Versioned JSON documents in one space of the store.
-//!
-//! The stored text names the document's format and the version of the daemon that wrote it. An older daemon
-//! can then say which version is needed, instead of misreading the document.
 
-use bytes::Bytes;
 use portolan_store::{Consistency, Record, Revision, Scan, Space, Txn};
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
+pub use crate::document::{Document, DocumentError, Stored, decode, encode};
 use crate::error::Error;
 use crate::member::Member;
 
 /// How often a change is retried because another one was committed first. Each lost race means that another
 /// change went through, so even a handful is unlikely.
 const RACES: usize = 8;
-
-/// A type of document. Its format's version is stored with the text. A change of the format takes the next
-/// version, and its `Deserialize` must still read all earlier ones. It is only written once the group has the
-/// feature level for it ([`Member::has_feature`]).
-pub trait Document: Serialize + DeserializeOwned {
-    /// The format's version.
-    const VERSION: u32 = 1;
-}
-
-/// Why a document cannot be read or written.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum DocumentError {
-    /// The store has it, but it cannot be read.
-    #[error("the document {key} in the store {message}")]
-    Unreadable {
-        /// Its key.
-        key: String,
-        /// What is wrong with it and what to do.
-        message: String,
-    },
-    /// The store refused or did not answer.
-    #[error(transparent)]
-    Store(#[from] Error),
-}
-
-/// A document as the store has it.
-#[derive(Debug, Clone)]
-pub struct Stored<D> {
-    /// The document itself.
-    pub document: D,
-    /// When it was created.
-    pub created: Revision,
-    /// When it was last written: a guard compares this.
-    pub modified: Revision,
-}
-
-#[derive(Serialize)]
-struct Envelope<'a, D> {
-    version: u32,
-    /// The daemon's version, for the error of an older one.
-    written_by: &'a str,
-    document: &'a D,
-}
-
-#[derive(Deserialize)]
-struct Head {
-    version: u32,
-    written_by: String,
-}
-
-#[derive(Deserialize)]
-struct Whole<D> {
-    version: u32,
-    document: D,
-}
-
-/// The text to store.
-pub fn encode<D: Document>(document: &D) -> Bytes {
-    let envelope = Envelope {
-        version: D::VERSION,
-        written_by: env!("CARGO_PKG_VERSION"),
-        document,
-    };
-    // Documents are plain structs with string keys: serde_json cannot fail on them.
-    serde_json::to_vec(&envelope).unwrap_or_default().into()
-}
-
-/// Reads a stored text; `key` is for the error.
-///
-/// # Errors
-/// [`DocumentError::Unreadable`] when it is damaged or of a newer format than this daemon reads.
-pub fn decode<D: Document>(key: &str, text: &[u8]) -> Result<D, DocumentError> {
-    let fail = |message: String| DocumentError::Unreadable {
-        key: key.to_owned(),
-        message,
-    };
-    let damaged = |error: serde_json::Error| fail(format!("is damaged: {error}"));
-    // Nearly always, reading it once is enough. Otherwise its head says why it cannot be read.
-    if let Ok(whole) = serde_json::from_slice::<Whole<D>>(text)
-        && whole.version <= D::VERSION
-    {
-        return Ok(whole.document);
-    }
-    let head: Head = serde_json::from_slice(text).map_err(damaged)?;
-    if head.version > D::VERSION {
-        return Err(fail(format!(
-            "has format {}, and this daemon ({}) reads formats up to {}: run portolan {} or newer \
-             here",
-            head.version,
-            env!("CARGO_PKG_VERSION"),
-            D::VERSION,
-            head.written_by
-        )));
-    }
-    let whole: Whole<D> = serde_json::from_slice(text).map_err(damaged)?;
-    Ok(whole.document)
-}
 
 /// The documents of one space.
 #[derive(Clone)]
@@ -257,6 +155,8 @@ where
 
 #[cfg(test)]
 mod tests {
+    use serde::{Deserialize, Serialize};
+
     use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]

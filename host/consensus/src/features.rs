@@ -5,24 +5,17 @@
 //! the group has that level, too. The leader raises the group's level when every member has the next one. Nobody
 //! lowers it: from then on, an older daemon refuses to start, and the group does not take it in.
 
-use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_store::{MemberId, Revision, Space, State, Txn};
-use serde::{Deserialize, Serialize};
+use portolan_store::{MemberId, Revision, Space, Txn};
 
-use crate::documents::{Document, Stored, decode, encode, stored};
+use crate::documents::{Stored, encode, stored};
 use crate::error::{Error, StartError};
+use crate::feature_level::{FeatureLevel, KEY};
 use crate::group::Group;
 use crate::member::{Member, WeakMember};
 use crate::versions::Versions;
-
-/// The feature levels, from 1 on: the first release that has each.
-pub const FEATURES: &[&str] = &[
-    // All that members have read since the first release.
-    "0.1.0",
-];
 
 /// What may be written only once every member can read it, with its feature level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,53 +24,10 @@ pub enum Feature {
     FirstRelease = 1,
 }
 
-/// The only document of this kind, in the space `system`. Without it, the group has the first level.
-const KEY: &str = "features";
 /// How often a member compares its level with the group's. Only a leader that has a higher one asks others.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long another member may take to tell its level.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
-
-/// A feature level of a group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FeatureLevel {
-    /// Its number, from 1 on.
-    pub level: u32,
-    /// The release that members need at least.
-    pub release: String,
-}
-
-impl Document for FeatureLevel {}
-
-impl FeatureLevel {
-    /// A level, as a member with these versions describes it.
-    fn new(level: u32, versions: &Versions) -> Self {
-        let index = level.saturating_sub(1) as usize;
-        let release = FEATURES.get(index).copied();
-        Self {
-            level,
-            release: release.unwrap_or(&versions.release).to_owned(),
-        }
-    }
-
-    /// The level of the group that this state is of, if it was ever raised.
-    pub(crate) fn of(state: &State) -> Option<Self> {
-        let record = state.get(Space::System, KEY)?;
-        decode(KEY, &record.value).ok()
-    }
-
-    /// Checks that a member with these versions can read what its group has written in this data directory.
-    pub(crate) fn check(&self, versions: &Versions, data: &Path) -> Result<(), StartError> {
-        if self.level <= versions.features {
-            return Ok(());
-        }
-        Err(StartError::TooOld {
-            path: data.to_path_buf(),
-            release: versions.release.clone(),
-            needed: self.release.clone(),
-        })
-    }
-}
 
 impl Member {
     /// Whether every member has a feature, now and for ever. Ask before you write what older members cannot read.

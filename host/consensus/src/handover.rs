@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use portolan_store::MemberId;
-use portolan_store::raft::Raft;
+use portolan_store::Raft;
 use tokio::sync::watch;
 use tokio::time::timeout;
 

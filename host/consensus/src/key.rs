@@ -8,7 +8,6 @@
 //! what they have sealed and signed. `portolan-keyring` decides which keys the members hold.
 
 use std::fmt;
-use std::path::Path;
 use std::sync::Arc;
 
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
@@ -18,8 +17,6 @@ use parking_lot::RwLock;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-use crate::data_dir;
-use crate::error::StartError;
 use crate::key_id::KeyId;
 
 const KEY_BYTES: usize = 32;
@@ -93,22 +90,6 @@ impl ClusterKey {
             text.push('\n');
         }
         text
-    }
-
-    /// Reads `cluster.key` of a data directory, whether or not a daemon works there.
-    ///
-    /// # Errors
-    /// When the file is missing, damaged, or cannot be read.
-    pub fn read(data: &Path) -> Result<Self, StartError> {
-        data_dir::read_key(data)
-    }
-
-    /// Writes `cluster.key` of a data directory that no daemon works in.
-    ///
-    /// # Errors
-    /// When a daemon does, or the file cannot be written.
-    pub fn write(&self, data: &Path) -> Result<(), StartError> {
-        data_dir::DataDir::open(data)?.write_key(self)
     }
 
     /// The ids of the keys. The first one seals and signs.

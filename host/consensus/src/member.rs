@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
-use portolan_store::raft::{Membership, Raft};
+use portolan_store::raft::Membership;
 use portolan_store::{
-    Checkpointer, Consistency, MemberId, MemberNode, Op, Page, Record, Revision, Scan, Space,
+    Checkpointer, Consistency, MemberId, MemberNode, Op, Page, Raft, Record, Revision, Scan, Space,
     Store, Txn, Watch,
 };
 use tokio::sync::watch;

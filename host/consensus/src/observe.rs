@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
-use portolan_store::raft::Raft;
-use portolan_store::{Checkpointer, MemberId, Space};
+use portolan_store::{Checkpointer, MemberId, Raft, Space};
 use tokio::sync::watch;
 
 use crate::group::Group;

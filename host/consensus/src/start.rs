@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
-use portolan_store::raft::Raft;
 use portolan_store::{
-    Checkpoint, CheckpointError, Checkpointer, Incarnation, MemberNode, Run, State, StateMachine,
-    Store, machine,
+    Checkpoint, CheckpointError, Checkpointer, Incarnation, MemberNode, Raft, Run, State,
+    StateMachine, Store, machine,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -17,7 +16,8 @@ use crate::confirmed;
 use crate::data_dir::{DataDir, MemberFile};
 use crate::disk::{self, Directories};
 use crate::error::StartError;
-use crate::features::{self, FeatureLevel};
+use crate::feature_level::FeatureLevel;
+use crate::features;
 use crate::forward;
 use crate::founding::found_in;
 use crate::group::Group;

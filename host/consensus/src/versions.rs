@@ -4,7 +4,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::features::FEATURES;
+/// The feature levels, from 1 on: the first release that has each.
+pub const FEATURES: &[&str] = &[
+    // All that members have read since the first release.
+    "0.1.0",
+];
 
 /// The oldest and the newest protocol between members that this daemon speaks. The newest one of a release is
 /// still spoken by the next release.

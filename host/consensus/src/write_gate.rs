@@ -8,7 +8,8 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use openraft::errors::{Fatal, RaftError};
 use openraft::raft::WriteResponse;
-use portolan_store::raft::{ClientWriteError, Command, Raft, TypeConfig};
+use portolan_store::Raft;
+use portolan_store::raft::{ClientWriteError, Command, TypeConfig};
 use tokio::sync::{mpsc, oneshot};
 
 /// The most entries of one round, and of one message.

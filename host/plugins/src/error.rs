@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_sandbox::LoadError;
 
-use crate::members::{Holder, list as holders};
+use crate::holder::{Holder, list as holders};
 use crate::users::{Broken, list as users};
 
 /// Why plugins cannot be managed, or a version of one is not accepted.

@@ -7,6 +7,7 @@
 //! * `trust`: [`PluginTrust`] tells the sandbox which versions run, and changes that for operators. `users`: the
 //!   port to the users of plugins, for whom a new version is tried first.
 //! * `kept`: the components in the data directory. `members`: how members get them from one another.
+//!   `holder`: which members have one.
 //! * `follow`: every member follows the records; the leader adds those that are missing.
 
 #![forbid(unsafe_code)]
@@ -15,6 +16,7 @@ mod digest;
 mod error;
 mod follow;
 mod held;
+mod holder;
 mod kept;
 mod members;
 mod record;
@@ -24,7 +26,7 @@ mod users;
 pub use digest::Digest;
 pub use error::PluginsError;
 pub use held::Held;
-pub use members::Holder;
+pub use holder::Holder;
 pub use record::Trusted;
 pub use trust::{Accepted, PluginTrust, TrustMode, component_dir};
 pub use users::{Broken, Users};

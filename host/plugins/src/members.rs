@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
 use crate::error::PluginsError;
+use crate::holder::Holder;
 use crate::kept::read;
 use crate::trust::{PluginTrust, TrustMode};
 
@@ -37,24 +38,6 @@ struct Keep {
     digest: Digest,
     /// The text of its signature file. The asked member may have the component without it.
     signature: Option<String>,
-}
-
-/// A member, and whether it has a component.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Holder {
-    /// Its id.
-    pub member: MemberId,
-    /// Why it does not have the component yet; none if it has.
-    pub missing: Option<String>,
-}
-
-/// `member 3: no answer; member 4: …`
-pub(crate) fn list(holders: &[Holder]) -> String {
-    let missing = holders.iter().filter_map(|holder| {
-        let reason = holder.missing.as_ref()?;
-        Some(format!("member {}: {reason}", holder.member))
-    });
-    missing.collect::<Vec<_>>().join("; ")
 }
 
 impl PluginTrust {
@@ -259,15 +242,6 @@ impl PluginTrust {
     }
 }
 
-/// Whether more than half of the voters have a component.
-pub(crate) fn is_majority(voters: &[MemberId], holders: &[Holder]) -> bool {
-    let has_it = |voter: &&MemberId| {
-        let mut holders = holders.iter();
-        holders.any(|holder| holder.member == **voter && holder.missing.is_none())
-    };
-    voters.iter().filter(has_it).count() * 2 > voters.len()
-}
-
 fn others(member: &Member) -> Vec<MemberId> {
     let ids = member.addresses().into_keys();
     ids.filter(|id| *id != member.id()).collect()
@@ -279,25 +253,4 @@ pub(crate) async fn blocking<T: Send + 'static>(
 ) -> Result<T, PluginsError> {
     let done = tokio::task::spawn_blocking(work).await;
     done.unwrap_or_else(|error| Err(PluginsError::Failed(error.to_string())))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn learners_do_not_make_a_majority() {
-        let holder = |member, has_it: bool| Holder {
-            member,
-            missing: (!has_it).then(|| "no answer".to_owned()),
-        };
-        let holders = [holder(1, true), holder(2, false), holder(3, false)];
-        assert!(!is_majority(&[1, 2, 3], &holders));
-        assert!(is_majority(&[1], &holders));
-        assert!(!is_majority(&[1, 2], &holders));
-        let holders = [holder(1, true), holder(2, true), holder(3, false)];
-        assert!(is_majority(&[1, 2, 3], &holders));
-        let expected = "member 3: no answer";
-        assert_eq!(list(&holders), expected);
-    }
 }

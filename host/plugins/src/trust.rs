@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use crate::digest::Digest;
 use crate::error::PluginsError;
 use crate::held::Held;
+use crate::holder::{Holder, is_majority};
 use crate::kept::Kept;
-use crate::members::{Holder, is_majority};
 use crate::record::{Trusted, key};
 use crate::users::{Broken, Users, list as users_in_words};
 

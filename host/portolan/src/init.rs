@@ -12,7 +12,7 @@ use portolan_access::FirstToken;
 use portolan_client::{CA_VARIABLE, SERVER_VARIABLE, TOKEN_VARIABLE};
 use portolan_consensus::Founding;
 
-use crate::cli::Options;
+use crate::options::Options;
 
 /// The flags of `portolan init`. They mean the same as those of `portolan serve`.
 #[derive(Debug, Args)]

@@ -16,6 +16,7 @@ mod first_steps;
 mod init;
 mod keys;
 mod layers;
+mod options;
 pub mod panics;
 mod passphrase;
 mod plugin_users;

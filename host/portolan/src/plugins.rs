@@ -15,7 +15,7 @@ use portolan_sandbox::{
 };
 use prometheus::Registry;
 
-use crate::cli::Options;
+use crate::options::Options;
 use crate::signing::{Keygen, Sign, Verify};
 use crate::telemetry::{self, LogOptions};
 

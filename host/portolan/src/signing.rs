@@ -10,7 +10,7 @@ use clap::Args;
 use portolan_sandbox::{Manifest, Package, PublicKey, SecretKey};
 use zeroize::Zeroizing;
 
-use crate::cli::Options;
+use crate::options::Options;
 
 /// The flags of `portolan plugin keygen`.
 #[derive(Debug, Args)]

@@ -30,7 +30,7 @@ pub use member_node::MemberNode;
 pub use objects::{Objects, object};
 pub use snapshot::{Assembler, Disassembler, Image, Piece, Snapshot};
 pub use state::State;
-pub use state_machine::StateMachine;
+pub use state_machine::{Raft, StateMachine};
 pub use store::Store;
 pub use types::{
     Consistency, Event, Guard, Key, MemberId, Op, Page, Record, Revision, Scan, Space, Txn,

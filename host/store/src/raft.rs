@@ -6,7 +6,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::member_node::MemberNode;
-use crate::state_machine::StateMachine;
 use crate::types::{Key, MemberId, Revision, Space, Txn};
 
 openraft::declare_raft_types!(
@@ -51,8 +50,6 @@ pub enum Outcome {
     },
 }
 
-/// The Raft core of a member.
-pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 /// Names a log entry: its index, and the leader that wrote it.
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
 /// Whom a member has promised to follow.

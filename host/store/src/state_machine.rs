@@ -12,6 +12,9 @@ use crate::raft::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::snapshot::{Image, Snapshot};
 use crate::store::Store;
 
+/// The Raft core of a member.
+pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
+
 /// The most entries that are applied under one lock of the state.
 const APPLY_BATCH: usize = 1_024;
 

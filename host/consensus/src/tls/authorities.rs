@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::documents::Document;
+use crate::document::Document;
 use crate::error::StartError;
 use crate::key::ClusterKey;
 

@@ -12,7 +12,7 @@ use portolan_tls::{Identity, read_certificates, write_certificates};
 use rustls::pki_types::CertificateDer;
 
 use super::authorities::Authorities;
-use crate::documents::{decode, encode};
+use crate::document::{decode, encode};
 use crate::error::StartError;
 use crate::files::write_atomically;
 

@@ -1,0 +1,134 @@
+//! The daemon's options that have a flag.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use toml::Value;
+
+use crate::config::ConfigError;
+use crate::layers::{CONFIG_VARIABLE, Flag, Loaded, load};
+use crate::telemetry::LogFormat;
+
+/// The options that have a flag.
+#[derive(Debug, Default, Args)]
+pub struct Options {
+    /// The configuration file (TOML) [env: PORTOLAN_CONFIG]
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+    /// The address to listen on; port 0 picks a free port [default: 127.0.0.1:8420]
+    #[arg(long, value_name = "IP:PORT")]
+    pub listen: Option<SocketAddr>,
+    /// The address at which other members and clients reach this one [default: the listen address]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub advertise: Option<String>,
+    /// The data directory [default: ./portolan-data]
+    #[arg(long, value_name = "DIR")]
+    pub data: Option<PathBuf>,
+    /// This member's id [default: the one in the data directory, or the next free one]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..))]
+    pub id: Option<i64>,
+    /// A directory of plugins to load, and to reload when they change
+    #[arg(long, value_name = "DIR")]
+    pub plugins: Option<PathBuf>,
+    /// The address to answer DNS queries on, over UDP and TCP [default: none]
+    #[arg(long, value_name = "IP:PORT")]
+    pub dns_listen: Option<SocketAddr>,
+    /// An invitation from `portolan member invite`; or, over loopback and with --insecure, a member of the
+    /// group to join, which may be given several times
+    #[arg(long, value_name = "INVITATION", value_delimiter = ',')]
+    pub join: Vec<String>,
+    /// Start empty and wait for a group to add this member
+    #[arg(long)]
+    pub standby: bool,
+    /// Speak plain HTTP beyond loopback, too, and with other members: only for a private network
+    #[arg(long)]
+    pub insecure: bool,
+    /// The format of log lines [default: human]
+    #[arg(long, value_name = "FORMAT")]
+    pub log_format: Option<LogFormat>,
+    /// The log level, or directives such as info,portolan_consensus=debug [default: info]
+    #[arg(long, value_name = "LEVEL")]
+    pub log_level: Option<String>,
+}
+
+impl Options {
+    /// Loads the configuration from these flags, the environment and the file.
+    pub fn load(&self) -> Result<Loaded, ConfigError> {
+        // A variable that is not Unicode cannot set an option, but the path of the configuration file may be
+        // one.
+        let variables = std::env::vars_os().filter_map(|(name, value)| {
+            Some((name.into_string().ok()?, value.into_string().ok()?))
+        });
+        let from_variable = || {
+            std::env::var_os(CONFIG_VARIABLE)
+                .filter(|path| !path.is_empty())
+                .map(PathBuf::from)
+        };
+        let file = self.config.clone().or_else(from_variable);
+        load(file.as_deref(), variables, self.flags())
+    }
+
+    /// The flags that were given.
+    pub fn flags(&self) -> Vec<Flag> {
+        let path = |path: &PathBuf| Value::from(path.to_string_lossy().into_owned());
+        let list = |items: &Vec<String>| (!items.is_empty()).then(|| Value::from(items.clone()));
+        let word = |format: &LogFormat| {
+            let name = format
+                .to_possible_value()
+                .map(|value| value.get_name().to_owned());
+            Value::from(name.unwrap_or_default())
+        };
+        [
+            (
+                "listen",
+                "--listen",
+                self.listen.map(|listen| Value::from(listen.to_string())),
+            ),
+            (
+                "advertise",
+                "--advertise",
+                self.advertise.clone().map(Value::from),
+            ),
+            ("data", "--data", self.data.as_ref().map(path)),
+            ("id", "--id", self.id.map(Value::from)),
+            ("plugins", "--plugins", self.plugins.as_ref().map(path)),
+            (
+                "dns.listen",
+                "--dns-listen",
+                self.dns_listen
+                    .map(|listen| Value::from(listen.to_string())),
+            ),
+            ("join", "--join", list(&self.join)),
+            (
+                "standby",
+                "--standby",
+                self.standby.then_some(Value::from(true)),
+            ),
+            (
+                "insecure",
+                "--insecure",
+                self.insecure.then_some(Value::from(true)),
+            ),
+            (
+                "log.format",
+                "--log-format",
+                self.log_format.as_ref().map(word),
+            ),
+            (
+                "log.level",
+                "--log-level",
+                self.log_level.clone().map(Value::from),
+            ),
+        ]
+        .into_iter()
+        .filter_map(|(path, name, value)| {
+            Some(Flag {
+                path,
+                name,
+                value: value?,
+            })
+        })
+        .collect()
+    }
+}
