@@ -70,9 +70,11 @@ impl Kept {
     }
 
     fn write_file(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        let mut builder = DirBuilder::new();
-        builder.recursive(true).mode(0o700).create(&self.dir)?;
-        write_atomically(path, content, 0o600)
+        // Without its parents: a data directory that was lost must not come back empty.
+        match DirBuilder::new().mode(0o700).create(&self.dir) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+            _ => write_atomically(path, content, 0o600),
+        }
     }
 
     /// The part of a component that begins at `offset`, after the length of the whole (eight bytes, big endian). Behind
@@ -133,6 +135,15 @@ mod tests {
             component: component.to_vec(),
             signature: signature.map(str::to_owned),
         }
+    }
+
+    #[test]
+    fn a_data_directory_that_was_lost_is_not_made_again() {
+        let lost = tempfile::tempdir().unwrap().path().to_owned();
+        let kept = Kept::new(lost.join("plugins"));
+        kept.write(Digest::of(b"a"), &package(b"a", None))
+            .unwrap_err();
+        assert!(!lost.exists());
     }
 
     #[test]
