@@ -269,6 +269,32 @@ impl Refused {
     }
 }
 
+/// Whether the client of a public route may read the status.
+pub(crate) async fn may_read_details(access: &Access, request: Request) -> Result<bool, ApiError> {
+    if access.has_public_status() {
+        return Ok(true);
+    }
+    let address = Client::of(request.extensions())?.address;
+    match identify(access, &request) {
+        Ok(identity) => Ok(identity.may(Scope::Status, Verb::Read, Target::All).is_ok()),
+        Err(error) if !error.is_guess() => Ok(false),
+        // The answer tells whether a token is right, so guesses are audited and slow here as anywhere.
+        Err(_) => {
+            if access.is_news(address) {
+                access.record(AuditEntry {
+                    status: StatusCode::UNAUTHORIZED.as_u16(),
+                    note: Some("answered without details".to_owned()),
+                    ..entry(&request, address, &Identity::nobody())
+                });
+            }
+            if let Some(address) = address {
+                access.slow_down(address).await?;
+            }
+            Ok(false)
+        }
+    }
+}
+
 /// The code of an error, in the extensions of its response.
 #[derive(Clone, Copy)]
 pub(crate) struct ErrorCode(pub(crate) &'static str);

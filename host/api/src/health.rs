@@ -7,11 +7,11 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse, Response};
 use http::StatusCode;
-use portolan_access::{Access, LoginError, Scope, Target, Verb};
+use portolan_access::LoginError;
 use serde::Serialize;
 
 use crate::accept::Accept;
-use crate::identity::{Client, identify};
+use crate::guard::may_read_details;
 use crate::{ApiError, ApiState, json};
 
 #[derive(Serialize)]
@@ -61,24 +61,6 @@ pub(crate) async fn readyz(
         },
     };
     Ok(json::answer(StatusCode::OK, &ready))
-}
-
-/// Whether the client of a public route may read the status.
-async fn may_read_details(access: &Access, request: Request) -> Result<bool, ApiError> {
-    if access.has_public_status() {
-        return Ok(true);
-    }
-    let address = Client::of(request.extensions())?.address;
-    match identify(access, &request) {
-        Ok(identity) => Ok(identity.may(Scope::Status, Verb::Read, Target::All).is_ok()),
-        Err(error) => {
-            // The answer tells whether a token is right, so guesses are as slow here as anywhere.
-            if let Some(address) = address.filter(|_| error.is_guess()) {
-                access.slow_down(address).await?;
-            }
-            Ok(false)
-        }
-    }
 }
 
 /// `GET /` and `GET /v1`: the version and the member's id, as a page for browsers and as a line of text for
