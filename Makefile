@@ -7,7 +7,7 @@ WASM      := wasm32-wasip2
 # One process per test where cargo-nextest is installed, cargo's own runner otherwise.
 RUNNER    := $(shell cargo nextest --version >/dev/null 2>&1 && echo nextest run || echo test)
 
-.PHONY: run test conformance examples fixtures simulate faults bench gate lint format licences plugins targets packages powerdns valkey fmt clean
+.PHONY: run test conformance examples wit fuzz doc sdk fixtures simulate faults bench gate lint format licences plugins targets packages powerdns valkey fmt clean
 
 ## Build everything and start a group of one on 127.0.0.1:8420, its data in ./portolan-data, that also
 ## answers DNS queries on 127.0.0.1:8453, with the lines of examples/lines.txt. Plugins that are built anew run at once.
@@ -24,9 +24,30 @@ test: packages plugins
 conformance: packages plugins
 	cargo $(RUNNER) --workspace --test conformance $(PROVIDER)
 
-## The example providers in all languages, built as their authors would. `make test` has the one in Rust.
+## The example plugins in all languages, built as their authors would. `make test` has the one in Rust.
 examples: packages plugins
+	cargo build --workspace $(WRAPPER) --bin portolan
 	cargo test --workspace $(WRAPPER) --test blackbox plugin_authors -- --include-ignored
+
+## The interfaces in wit/, as wasm-tools, wit-bindgen, componentize-py and jco read them. Needs Node.js 20.
+wit: packages
+	tests/wit/check.sh
+
+## libFuzzer on each parser of foreign input, a minute each: `make fuzz TARGETS=dns SECONDS=3600`. What breaks a rule
+## is kept in the corpus, target/fuzz, and fails every later run. Needs a C++ compiler.
+fuzz:
+	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/fuzz/rustc.sh cargo build --workspace --bin fuzz --features portolan-fuzz/libfuzzer
+	@for target in $(or $(TARGETS),manifest component url dns json); do echo "$$target"; \
+	  target/debug/fuzz target/fuzz/$$target -artifact_prefix=target/fuzz/$$target/ -verbosity=0 -print_funcs=0 \
+	    -print_final_stats=1 -timeout=10 -max_total_time=$(or $(SECONDS),60) || exit; done
+
+## The reference of the SDK, in target/doc/portolan_plugin.
+doc:
+	RUSTDOCFLAGS=-Dwarnings cargo doc --no-deps --all-features -p portolan-plugin
+
+## The SDK and the crates that it needs, packed for a registry and built from the packages, in target/package.
+sdk:
+	cargo package --allow-dirty --all-features -p portolan-plugin -p portolan-rdata -p portolan-tsig -p portolan-credentials
 
 ## Keep what this release writes, in tests/fixtures: its messages, and a member's data directory. All later releases
 ## must read them. What is there is never overwritten.
@@ -45,15 +66,21 @@ faults:
 	  cargo test --workspace --test faults -- --nocapture whatever_happens
 
 ## Compare with etcd in the same run: a table, and target/bench/etcd.json. `BENCH=steer make bench` measures
-## that part alone: write, read, secure, probe, steer, move, vendor, large or query.
+## that part alone: write, read, secure, probe, steer, move, vendor, large, query or plugin.
 bench: packages plugins
 	cargo build --release --workspace --bin portolan --bin bench
+ifneq ($(filter plugin,$(or $(BENCH),plugin)),)
+	cargo build --target $(WASM) --profile plugin -p portolan-sandbox-guest
+	@mkdir -p target/examples; cd target/examples; for language in rust c js js-fetch python; do \
+	  [ -d $$language ] || ../release/portolan plugin new --lang $$language $$language; \
+	  ../release/portolan plugin build $$language || exit; done
+endif
 	target/release/bench $(BENCH:%=--operations %)
 
-## `make lint test` with clippy as the compiler of what is tested, so that nothing is compiled twice.
+## `make lint wit test` with clippy as the compiler of what is tested, so that nothing is compiled twice.
 gate: export CLIPPY_ARGS := -Dwarnings
 gate: WRAPPER := --config 'build.rustc-workspace-wrapper="clippy-driver"'
-gate: format licences test
+gate: format licences wit test
 
 ## Formatting, lints, licences.
 lint: format licences

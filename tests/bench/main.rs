@@ -7,7 +7,7 @@
 //! Beside that: what TLS and tokens cost, how many nodes of sharded clusters one core probes in a second, how
 //! DNS steering does with many zones and with a large one, how fast it moves a line, how many requests its
 //! providers make of their services, and how many DNS queries the embedded server answers beside BIND, Knot and
-//! PowerDNS.
+//! PowerDNS, and what plugins cost.
 //! `--operations steer` measures one of them alone.
 
 #![forbid(unsafe_code)]
@@ -22,6 +22,8 @@ mod disk;
 mod failover;
 mod large;
 mod moves;
+mod plugin_calls;
+mod plugins;
 mod probe;
 mod queries;
 mod report;
@@ -74,13 +76,16 @@ struct Arguments {
     #[arg(
         long, value_delimiter = ',',
         default_values = [
-            "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query",
+            "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query", "plugin",
         ],
     )]
     operations: Vec<Operation>,
     /// Where data and the results go.
     #[arg(long, default_value = "target/bench")]
     output: PathBuf,
+    /// Be the webhook provider that plugins are compared with, at this address.
+    #[arg(long, hide = true)]
+    webhook: Option<String>,
 }
 
 impl Arguments {
@@ -112,6 +117,9 @@ async fn main() {
         eprintln!("note: this is a debug build; its numbers mean nothing. Use `make bench`.");
     }
     let arguments = Arguments::parsed();
+    if let Some(address) = &arguments.webhook {
+        return plugin_calls::serve_webhook(address).await;
+    }
     fs::create_dir_all(&arguments.output).expect("create the output directory");
     let directory = arguments
         .output
@@ -164,6 +172,12 @@ async fn main() {
 
     let secure = if arguments.operations.contains(&Operation::Secure) {
         Some(secure::measure(&directory, &arguments).await)
+    } else {
+        None
+    };
+
+    let plugins = if arguments.operations.contains(&Operation::Plugin) {
+        Some(plugins::measure(&directory).await)
     } else {
         None
     };
@@ -228,6 +242,7 @@ async fn main() {
         large,
         queries,
         secure,
+        plugins,
         keys: arguments.keys,
     };
     report.print();

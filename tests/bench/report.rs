@@ -7,6 +7,7 @@ use crate::disk::Disk;
 use crate::failover::Failover;
 use crate::large::Large;
 use crate::moves::Move;
+use crate::plugins::Plugins;
 use crate::probe::Probe;
 use crate::queries::Queries;
 use crate::restart::Restart;
@@ -41,6 +42,7 @@ pub(crate) struct Report {
     pub(crate) steer: Vec<Steer>,
     pub(crate) moves: Vec<Move>,
     pub(crate) vendors: Vec<Manners>,
+    pub(crate) plugins: Option<Plugins>,
     pub(crate) large: Option<Large>,
     pub(crate) queries: Vec<Queries>,
     pub(crate) secure: Option<Secure>,
@@ -107,6 +109,7 @@ impl Report {
         self.moves.iter().for_each(print_move);
         self.print_vendors();
         self.large.iter().for_each(print_large);
+        self.plugins.iter().for_each(Plugins::print);
         print_queries(&self.queries);
         self.print_verdicts();
     }

@@ -44,6 +44,8 @@ pub(crate) enum Operation {
     Query,
     /// Writes, reads and new connections, in clear and over TLS, with groups of its own.
     Secure,
+    /// Not sent to a group: plugins are loaded and called.
+    Plugin,
 }
 
 impl System {

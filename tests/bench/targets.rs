@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use crate::plugins::Plugins;
 use crate::report::Report;
 use crate::rounds::{Numbers, Row};
 use crate::secure::Secure;
@@ -64,6 +65,53 @@ fn at_most(what: String, goal: f64, measured: f64) -> Verdict {
         measured,
         met: measured <= goal,
     }
+}
+
+fn of_plugins(plugins: &Plugins) -> Vec<Verdict> {
+    let (rust, python) = (&plugins.languages["rust"], &plugins.languages["python"]);
+    let slowest = plugins
+        .reads
+        .iter()
+        .map(|it| it.attacked_us[0] / it.quiet_us[0])
+        .fold(0.0, f64::max);
+    let one = &plugins.calls[0];
+    vec![
+        at_most(
+            "call of a small plugin in Rust, µs".into(),
+            50.0,
+            rust.call_seconds * 1e6,
+        ),
+        at_least(
+            "webhook ÷ plugin, one record set".into(),
+            5.0,
+            one.webhook_us / one.plugin_us,
+        ),
+        at_most(
+            "cached load, Rust, ms".into(),
+            5.0,
+            rust.cached_load_seconds * 1e3,
+        ),
+        at_most(
+            "cached load, Python, ms".into(),
+            60.0,
+            python.cached_load_seconds * 1e3,
+        ),
+        at_most(
+            "a member with 100 idle plugins, MB".into(),
+            100.0,
+            plugins.idle_mb[1],
+        ),
+        at_most(
+            "ready with a cold cache, ms".into(),
+            1_000.0,
+            plugins.ready_ms,
+        ),
+        at_most(
+            "median read beside hostile plugins ÷ quiet".into(),
+            2.0,
+            slowest,
+        ),
+    ]
 }
 
 /// The goal for a workload's rate, as a ratio to etcd's.
@@ -129,6 +177,7 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
         let what = format!("slowest move, {}, ms", moved.what);
         verdicts.push(at_most(what, moved.goal_ms, moved.max_ms()));
     }
+    verdicts.extend(report.plugins.iter().flat_map(of_plugins));
     if let Some(large) = &report.large {
         let what = format!("slowest move of {} record sets, ms", large.record_sets);
         verdicts.push(at_most(what, LARGE_MOVES_MS, large.slowest_ms()));

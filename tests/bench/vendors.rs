@@ -102,7 +102,7 @@ pub(crate) struct Effort {
     pub(crate) sent: usize,
     /// Bytes of bodies.
     pub(crate) received: usize,
-    /// Time in the plugin's own code: a plan's per set of the zone, an apply's per change.
+    /// Processor time of the plugin's calls: a plan's per set of the zone, an apply's per change.
     pub(crate) compute_us_each: f64,
 }
 

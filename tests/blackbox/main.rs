@@ -42,6 +42,8 @@ mod membership;
 mod operator;
 mod plugin_authors;
 mod plugin_compiler;
+mod plugin_group;
+mod plugin_registry;
 mod plugin_trust;
 mod plugins;
 mod redis_by_hand;

@@ -1,16 +1,18 @@
 //! An author starts a provider with `portolan plugin new`, tests it, and has a daemon change a record with it.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use portolan_tests::{Daemon, binary, built_plugins, eventually};
+use portolan_tests::{Daemon, Process, binary, built_plugins, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
 use crate::access::ran;
+use crate::plugin_group::prints;
+use crate::plugin_trust::{alidns, runs};
 
 /// Starts the made-up service. Returns it with its URL and its token.
 async fn service(folder: &Path) -> (Child, String, String) {
@@ -24,20 +26,28 @@ async fn service(folder: &Path) -> (Child, String, String) {
     (service, url.to_owned(), token.to_owned())
 }
 
-async fn a_new_provider_changes_a_record(language: &str) {
-    let home = TempDir::new().unwrap();
-    let (folder, cache) = (home.path().join("acme"), home.path().to_str().unwrap());
-    let acme = folder.display();
-    ran(&format!("plugin new --lang {language} {acme}"), &[])
+/// Starts a plugin `acme` with these flags, and runs its tests. Returns its folder, and what they have printed.
+async fn started(home: &Path, flags: &str) -> (PathBuf, String) {
+    let folder = home.join("acme");
+    ran(&format!("plugin new {flags} {}", folder.display()), &[])
         .await
         .done();
     let mut make = Command::new("make");
     make.arg("test")
         .current_dir(&folder)
         .env_remove("MAKEFLAGS");
-    make.env("PORTOLAN", binary()).env("XDG_CACHE_HOME", cache);
+    make.env("PORTOLAN", binary()).env("XDG_CACHE_HOME", home);
     let made = make.output().await.unwrap();
-    let said = String::from_utf8([made.stdout, made.stderr].concat()).unwrap();
+    (
+        folder,
+        String::from_utf8([made.stdout, made.stderr].concat()).unwrap(),
+    )
+}
+
+async fn a_new_provider_changes_a_record(language: &str) {
+    let home = TempDir::new().unwrap();
+    let (folder, said) = started(home.path(), &format!("--lang {language}")).await;
+    let (acme, cache) = (folder.display(), home.path().to_str().unwrap());
     assert!(said.contains("passes the conformance suite"), "{said}");
 
     let (_service, url, token) = service(&folder).await;
@@ -123,6 +133,123 @@ async fn a_new_provider_in_javascript_changes_a_record() {
 }
 
 #[tokio::test]
+#[ignore = "it needs Node.js, and compiling it takes a minute: `make examples`"]
+async fn a_new_provider_in_javascript_with_fetch_changes_a_record() {
+    a_new_provider_changes_a_record("js-fetch").await;
+}
+
+#[tokio::test]
+#[ignore = "building its tools takes minutes: `make examples`"]
+async fn a_new_provider_in_c_changes_a_record() {
+    a_new_provider_changes_a_record("c").await;
+}
+
+#[tokio::test]
+#[ignore = "they need Node.js, and compiling them takes a minute: `make examples`"]
+async fn new_policies_in_python_and_javascript_make_valid_plans() {
+    for language in ["js", "python"] {
+        let home = TempDir::new().unwrap();
+        let (_, said) = started(home.path(), &format!("--policy --lang {language}")).await;
+        assert!(said.contains("from 16384 to 0\nslots 100-8291: "), "{said}");
+    }
+}
+
+const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/plugins");
+
+#[tokio::test]
+async fn a_provider_of_version_0_1_0_takes_the_suite_live_and_from_a_recording() {
+    let home = TempDir::new().unwrap();
+    let (mut service, url, token) = service(Path::new(EXAMPLES)).await;
+    let shell = [
+        ("XDG_CACHE_HOME", home.path().to_str().unwrap()),
+        ("TOKEN", &token),
+    ];
+    let portolan = async |line: String| ran(&line, &shell).await;
+    let plugin = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/conformance/frozen-0.1.0/example.wasm"
+    );
+    let tape = home.path().join("tape.json").display().to_string();
+    let account = format!(
+        "--zone scratch.test --setting url={url} --host {url} --credential-env token=TOKEN"
+    );
+
+    portolan(format!("plugin test {plugin} {account} --record {tape}"))
+        .await
+        .done();
+    assert!(!fs::read_to_string(&tape).unwrap().contains(&token));
+    let times = portolan(format!("plugin bench {plugin} {account} --json"))
+        .await
+        .done();
+    let times: Value = serde_json::from_str(&times).unwrap();
+    for row in ["cold_load", "cached_load", "call", "read"] {
+        assert!(
+            times[format!("{row}_seconds")].as_f64() > Some(0.0),
+            "{times}"
+        );
+    }
+
+    service.kill().await.unwrap();
+    portolan(format!(
+        "plugin test {plugin} --zone scratch.test --replay {tape}"
+    ))
+    .await
+    .done();
+    let other = portolan(format!(
+        "plugin test {plugin} --zone other.test --replay {tape}"
+    ))
+    .await
+    .refused();
+    assert!(other.contains("but the recording has"), "{other}");
+}
+
+#[tokio::test]
+async fn a_policy_plans_for_a_snapshot_in_a_file() {
+    let home = TempDir::new().unwrap();
+    let plugin = built_plugins().join("even-slots.wasm");
+    let line = format!(
+        "plugin run {} propose --snapshot {EXAMPLES}/policy/snapshot.json --json",
+        plugin.display()
+    );
+    let plan = ran(&line, &[("XDG_CACHE_HOME", home.path().to_str().unwrap())])
+        .await
+        .done();
+    let plan: Value = serde_json::from_str(&plan).unwrap();
+    assert_eq!(plan["moves"][0]["to_shard"], 12, "{plan}");
+}
+
+#[tokio::test]
+async fn each_saved_version_is_built_and_swapped_in_and_a_broken_one_is_not() {
+    let (home, folder) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let mut member = Daemon::new(home.path(), 1);
+    member.start_ready().await;
+    let save = |source: &[u8]| fs::write(folder.path().join("source"), source).unwrap();
+    fs::write(
+        folder.path().join("Makefile"),
+        "plugin.wasm: source\n\tcp source $@\n",
+    )
+    .unwrap();
+    save(&alidns("0.2.0", |_| ()));
+    let built = ran(&format!("plugin build {}", folder.path().display()), &[])
+        .await
+        .done();
+    assert!(built.ends_with("is the plugin alidns 0.2.0\n"), "{built}");
+
+    let mut dev = std::process::Command::new(binary());
+    dev.args(["plugin", "dev"])
+        .arg(folder.path())
+        .env("PORTOLAN_SERVER", member.address())
+        .env_remove("MAKEFLAGS");
+    let dev = Process::start("dev", dev, &home.path().join("dev.log"));
+    runs(&member.client(), "0.2.0").await;
+    save(b"a typo");
+    prints(&dev, "waiting for the next change").await;
+    runs(&member.client(), "0.2.0").await;
+    save(&alidns("0.3.0", |_| ()));
+    runs(&member.client(), "0.3.0").await;
+}
+
+#[tokio::test]
 async fn a_new_provider_needs_a_good_name_and_overwrites_nothing() {
     let home = TempDir::new().unwrap();
     let new = async |name| ran(&format!("plugin new {}/{name}", home.path().display()), &[]).await;
@@ -140,7 +267,10 @@ async fn a_plugin_shows_what_it_asks_for_and_is_not_packed_twice() {
     let file = built_plugins().join("powerdns.wasm");
     let plugin = async |line| ran(&format!("plugin {line} {}", file.display()), &[]).await;
     let text = plugin("inspect").await.done();
-    assert!(text.contains("\ncredentials    api-key\n"), "{text}");
+    assert!(
+        text.contains("\ncredentials    api-key (header)\n"),
+        "{text}"
+    );
     let json: Value = serde_json::from_str(&plugin("inspect --json").await.done()).unwrap();
     assert_eq!(json["size"], fs::metadata(&file).unwrap().len());
     let imports = json["imports"].to_string();

@@ -12,14 +12,14 @@ use crate::access::{Ran, ran};
 use crate::dns::{CONFIG, bind, want_accepted};
 use crate::plugins::in_state;
 
-const ZONE: &str = "example.com";
-const KEY_ID: &str = "LTAI-of-a-test";
-const SECRET: &str = "the-secret-of-a-test-account";
+pub(crate) const ZONE: &str = "example.com";
+pub(crate) const KEY_ID: &str = "LTAI-of-a-test";
+pub(crate) const SECRET: &str = "the-secret-of-a-test-account";
 /// The exit code for a conflict.
 const CONFLICT: Option<i32> = Some(4);
 
 /// The plugin `alidns` in this version, with another manifest.
-fn alidns(version: &str, change: impl FnOnce(&mut Value)) -> Vec<u8> {
+pub(crate) fn alidns(version: &str, change: impl FnOnce(&mut Value)) -> Vec<u8> {
     const BEGINNING: &[u8] = b"portolan:manifest{";
     let mut component = fs::read(built_plugins().join("alidns.wasm")).unwrap();
     let mut windows = component.windows(BEGINNING.len());
@@ -49,7 +49,7 @@ fn demanding(version: &str) -> Vec<u8> {
     })
 }
 
-fn binding(endpoint: &str) -> Value {
+pub(crate) fn binding(endpoint: &str) -> Value {
     json!({
         "plugin": "alidns",
         "settings": {"endpoint": endpoint},
@@ -60,14 +60,14 @@ fn binding(endpoint: &str) -> Value {
 }
 
 /// Replaces a file in one step.
-fn put(directory: &Path, file: &str, component: &[u8]) {
+pub(crate) fn put(directory: &Path, file: &str, component: &[u8]) {
     let part = directory.join(".part");
     fs::write(&part, component).unwrap();
     fs::rename(part, directory.join(file)).unwrap();
 }
 
 /// Waits until a member runs this version, and returns its entry.
-async fn runs(client: &Client, version: &str) -> Value {
+pub(crate) async fn runs(client: &Client, version: &str) -> Value {
     eventually(&format!("version {version} runs"), async || {
         let path = "/api/v1/plugins/alidns";
         let reply = client.send("GET", path, &[], "").await?;
@@ -79,7 +79,7 @@ async fn runs(client: &Client, version: &str) -> Value {
 }
 
 /// Runs a command that asks a member.
-async fn ask(member: &Daemon, line: &str) -> Ran {
+pub(crate) async fn ask(member: &Daemon, line: &str) -> Ran {
     ran(line, &[("PORTOLAN_SERVER", &member.address())]).await
 }
 

@@ -10,14 +10,17 @@ use portolan_vendors::Vendor;
 
 /// The plugin of a vendor's provider, under the limits that a daemon sets.
 pub(crate) async fn plugin(vendor: &dyn Vendor) -> Plugin {
-    let options = SandboxOptions {
+    Plugin::of(vendor, options()).await
+}
+
+pub(crate) fn options() -> SandboxOptions {
+    SandboxOptions {
         // Tests fail on purpose, and often.
         breaker_failures: u32::MAX,
         // Compiled once for all tests.
         cache_dir: Some(Path::new(env!("CARGO_TARGET_TMPDIR")).join("compiled-plugins")),
         ..SandboxOptions::default()
-    };
-    Plugin::of(vendor, options).await
+    }
 }
 
 /// A vendor's provider with the right credentials, and the zone to work in.

@@ -60,3 +60,12 @@ pub(crate) async fn leaves_others_alone(vendor: &dyn Vendor) {
     let outcome = bench.change(Some(&standing), Some(&after)).await;
     assert_eq!(outcome, Ok(Outcome::Applied));
 }
+
+pub(crate) async fn looks_up_a_zone_once(vendor: &dyn Vendor) {
+    let (provider, zone) = connect(vendor).await;
+    let before = vendor.seen().len();
+    for _ in 0..10 {
+        provider.read(&zone, None, None).await.unwrap();
+    }
+    assert_eq!(vendor.seen().len() - before, 1 + 10);
+}

@@ -12,6 +12,8 @@
 
 mod account;
 mod contract;
+mod digitalocean_details;
+mod frozen;
 mod trouble;
 
 use portolan_tests::{FrontedPowerDns, NameServer};
@@ -89,4 +91,11 @@ conformance! {
     rfc2136_signed_bind: NameServer::signed_bind().await, refuses NOTHING;
     rfc2136_signed_knot: NameServer::signed_knot().await, refuses NOTHING;
     rfc2136_signed_powerdns: NameServer::signed_powerdns().await, refuses NOTHING;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn services_with_ids_for_zones_are_asked_for_them_once() {
+    contract::looks_up_a_zone_once(&paid_cloudflare().await).await;
+    contract::looks_up_a_zone_once(&Front::start(Huawei::new()).await).await;
+    contract::looks_up_a_zone_once(&Moto::start().await).await;
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::num::NonZeroU32;
+use std::path::Path;
 use std::sync::Arc;
 
 use portolan_dns::{Account, BindingName, DnsProvider, Providers as _};
@@ -23,9 +24,14 @@ pub struct Plugin {
 impl Plugin {
     /// Loads the component of a vendor's provider, and no other.
     pub async fn of(vendor: &dyn Vendor, options: SandboxOptions) -> Self {
+        Self::from_folder(&built_plugins(), vendor, options).await
+    }
+
+    /// The same from another folder than that of `make plugins`.
+    pub async fn from_folder(folder: &Path, vendor: &dyn Vendor, options: SandboxOptions) -> Self {
         let file = format!("{}.wasm", vendor.binding().plugin);
         let directory = TempDir::new().unwrap();
-        fs::copy(built_plugins().join(&file), directory.path().join(&file))
+        fs::copy(folder.join(&file), directory.path().join(&file))
             .unwrap_or_else(|error| panic!("{file}: {error}; run `make plugins`"));
         let metrics = Registry::new();
         let sandbox = Sandbox::new(options, &metrics).unwrap();
@@ -66,7 +72,7 @@ impl Plugin {
         provider.unwrap_or_else(|error| panic!("the binding does not fit: {error}"))
     }
 
-    /// Seconds so far that were spent in the plugin's own code, in all functions together.
+    /// Seconds of processor time so far, in all functions together.
     pub fn compute_seconds(&self) -> f64 {
         let families = self.metrics.gather();
         let compute = families

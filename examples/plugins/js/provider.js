@@ -1,7 +1,7 @@
 // A DNS provider for the service in service.py. wit/records.wit says what each function does.
 
-import { send } from "portolan:plugin/http@0.1.0";
-import { json as settings } from "portolan:plugin/settings@0.1.0";
+import { send } from "portolan:plugin/http@0.2.0";
+import { json as settings } from "portolan:plugin/settings@0.2.0";
 
 export const records = {
   describe: () => ({
@@ -11,25 +11,32 @@ export const records = {
     lines: [],
     needsDefaultLine: false,
     settleMs: 0,
+    plainTxt: false,
   }),
 
   listZones: () => call("get", "/zones").zones,
 
+  // This becomes zone.handle. If your service has ids for zones, look the id up here.
+  findZone: (name) => name,
+
   listRecords(zone, name, cursor) {
-    const page = call("get", `/zones/${zone}/records?name=${encodeURIComponent(name ?? "")}&page=${cursor ?? 1}`);
+    const query = `name=${encodeURIComponent(name ?? "")}&page=${cursor ?? 1}`;
+    const page = call("get", `/zones/${zone.handle}/records?${query}`);
     return { records: page.records.map(fromApi), next: page.next };
   },
 
+  checkRecords: () => [],
+
   addRecord(zone, item) {
-    call("post", `/zones/${zone}/records`, toApi(item));
+    call("post", `/zones/${zone.handle}/records`, toApi(item));
   },
 
   updateRecord(zone, item) {
-    call("put", `/zones/${zone}/records/${item.id}`, toApi(item));
+    call("put", `/zones/${zone.handle}/records/${item.id}`, toApi(item));
   },
 
   deleteRecord(zone, item) {
-    call("delete", `/zones/${zone}/records/${item.id}`);
+    call("delete", `/zones/${zone.handle}/records/${item.id}`);
   },
 };
 

@@ -1,6 +1,9 @@
 component.wasm: provider.py | .venv/bin/componentize-py
 	.venv/bin/componentize-py -d wit -w records-provider componentize provider -o $@
 
+bindings: | .venv/bin/componentize-py
+	.venv/bin/componentize-py -d wit -w records-provider bindings $@
+
 .venv/bin/componentize-py:
 	python3 -m venv .venv
 	.venv/bin/pip install --quiet --disable-pip-version-check componentize-py==0.25.1

@@ -20,24 +20,32 @@ class Records(exports.Records):
             lines=[],
             needs_default_line=False,
             settle_ms=0,
+            plain_txt=False,
         )
 
     def list_zones(self):
         return call(Method.GET, "/zones")["zones"]
 
+    def find_zone(self, name):
+        # This becomes zone.handle. If your service has ids for zones, look the id up here.
+        return name
+
     def list_records(self, zone, name, cursor):
         query = urlencode({"name": name or "", "page": cursor or 1})
-        page = call(Method.GET, f"/zones/{zone}/records?{query}")
-        return Page(records=[from_api(record) for record in page["records"]], next=page["next"])
+        page = call(Method.GET, f"/zones/{zone.handle}/records?{query}")
+        return Page(records=[from_api(record) for record in page["records"]], next=page["next"], total=None)
+
+    def check_records(self, items):
+        return []
 
     def add_record(self, zone, item):
-        call(Method.POST, f"/zones/{zone}/records", to_api(item))
+        call(Method.POST, f"/zones/{zone.handle}/records", to_api(item))
 
     def update_record(self, zone, item):
-        call(Method.PUT, f"/zones/{zone}/records/{item.id}", to_api(item))
+        call(Method.PUT, f"/zones/{zone.handle}/records/{item.id}", to_api(item))
 
     def delete_record(self, zone, item):
-        call(Method.DELETE, f"/zones/{zone}/records/{item.id}")
+        call(Method.DELETE, f"/zones/{zone.handle}/records/{item.id}")
 
 
 def from_api(record):

@@ -15,27 +15,21 @@ use http::StatusCode;
 use portolan_consensus::Revision;
 use portolan_nameserver::{delete_zone, served_zones};
 use portolan_steering::{
-    BindingView, HistoryEntry, PlanView, RecordsView, ZoneChange, ZoneStatus, ZoneView,
+    AccountZones, BindingView, HistoryEntry, PlanView, RecordsView, ZoneChange, ZoneStatus,
+    ZoneView,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::identity::Client;
 use crate::json::{self, Json};
-use crate::params::{Expected, Names, Params, set_etag};
+use crate::params::{Expected, Force, Names, Params, set_etag};
 use crate::{ApiError, ApiState};
 
 type Shared = State<Arc<ApiState>>;
 
 /// A zone of 100,000 record sets takes some ten megabytes.
 const RECORDS_LIMIT: usize = 32 << 20;
-
-/// `?force=true` gives up zones that still have records, and deletes sites that services need.
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Force {
-    force: bool,
-}
 
 /// `?allow_empty=true` accepts an empty list, which deletes all records that the old list had in the zone.
 #[derive(Default, Deserialize)]
@@ -119,6 +113,14 @@ pub(crate) async fn provider(
     Names(name): Names,
 ) -> Result<Document<BindingView>, ApiError> {
     Ok(state.steering.binding(&name).await?.into())
+}
+
+/// `POST /api/v1/dns/providers/{name}/check`. It uses the account's quota, so it is not for readers.
+pub(crate) async fn check_provider(
+    State(state): Shared,
+    Names(name): Names,
+) -> Result<Json<AccountZones>, ApiError> {
+    Ok(Json(state.steering.check_binding(&name).await?))
 }
 
 /// `PUT /api/v1/dns/providers/{name}`

@@ -9,6 +9,13 @@ use serde::de::DeserializeOwned;
 
 use crate::ApiError;
 
+/// `?force=true` does what is otherwise refused because something depends on it.
+#[derive(Default, serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Force {
+    pub(crate) force: bool,
+}
+
 /// The parameter of the path, or all of them in order.
 pub(crate) struct Names<T = String>(pub(crate) T);
 

@@ -9,14 +9,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::join_all;
 use http::{HeaderMap, HeaderName, StatusCode};
-use portolan_plugins::{Accepted, Digest, Held};
+use portolan_plugins::{Accepted, Digest, Held, Log};
 use portolan_sandbox::{Package, PluginState, PluginStatus};
 use serde::{Deserialize, Serialize};
 
 use crate::guard::Note;
 use crate::identity::Client;
 use crate::json::{self, Json};
-use crate::params::{Names, Params};
+use crate::params::{Force, Names, Params};
 use crate::status::ask_others;
 use crate::trouble::group::Reports;
 use crate::trouble::plugins::{Elsewhere, PluginFact, elsewhere, short};
@@ -55,11 +55,11 @@ struct Acceptance {
     previous: Option<Digest>,
 }
 
-/// `?force=true` accepts a version that does not work for all users of the plugin.
+/// `?after=` is the `next` of an earlier answer.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Force {
-    force: bool,
+pub(crate) struct After {
+    after: String,
 }
 
 /// `?digest=` is a digest or its beginning; without it, there must be only one held version.
@@ -84,13 +84,31 @@ pub(crate) async fn one(State(state): Shared, Names(name): Names) -> Result<Json
     let mut plugins = state.plugins.list().await;
     plugins.retain(|plugin| plugin.name == name);
     plugins.sort_by_key(|plugin| plugin.state != PluginState::Ready);
-    let plugin = plugins.into_iter().next().ok_or_else(|| {
-        ApiError::not_found(format!(
-            "this member has no plugin {name}; GET /api/v1/plugins lists its plugins"
-        ))
-    })?;
+    let plugin = plugins.into_iter().next().ok_or_else(|| unknown(&name))?;
     let reports = ask_others(&state.member).await;
     Ok(Json(view(&state, &reports, plugin).await))
+}
+
+/// `GET /api/v1/plugins/{name}/log`: the last lines of all members.
+pub(crate) async fn log(
+    State(state): Shared,
+    Names(name): Names,
+    Params(After { after }): Params<After>,
+) -> Result<Json<Log>, ApiError> {
+    let after = after
+        .parse()
+        .map_err(|text: String| ApiError::invalid(text).at("after"))?;
+    let log = state.plugins.log(&name, after).await;
+    if log.lines.is_empty() && state.plugins.list().await.iter().all(|it| it.name != name) {
+        return Err(unknown(&name));
+    }
+    Ok(Json(log))
+}
+
+fn unknown(name: &str) -> ApiError {
+    ApiError::not_found(format!(
+        "this member has no plugin {name}; GET /api/v1/plugins lists its plugins"
+    ))
 }
 
 async fn view(state: &ApiState, reports: &Reports, status: PluginStatus) -> View {

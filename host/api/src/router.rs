@@ -145,6 +145,11 @@ fn table() -> Routes {
                 .delete(plugins::remove),
         )
         .add(
+            "/api/v1/plugins/{name}/log",
+            Scope::Plugins,
+            get(plugins::log),
+        )
+        .add(
             "/api/v1/plugins/{name}/accept",
             Scope::Plugins,
             post(plugins::accept),
@@ -244,6 +249,11 @@ fn steering(routes: Routes) -> Routes {
                 .put(dns::put_provider)
                 .patch(dns::patch_provider)
                 .delete(dns::delete_provider),
+        )
+        .add(
+            "/api/v1/dns/providers/{name}/check",
+            Scope::Dns,
+            post(dns::check_provider),
         )
         .add(
             "/api/v1/dns/zones/{zone}",

@@ -1,5 +1,6 @@
 //! A plugin in a sandbox of its own, bound to the account that the flags describe.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::{env, fs};
@@ -7,12 +8,14 @@ use std::{env, fs};
 use clap::Args;
 use portolan_client::flags::{self, CredentialSources};
 use portolan_dns::{Account, BindingName, DnsProvider};
-use portolan_sandbox::{Sandbox, SandboxOptions};
+use portolan_sandbox::{Grants, Plugin, Sandbox, SandboxOptions, Tape};
 use portolan_steering::connect_to;
 use prometheus::Registry;
+use secrecy::SecretString;
 use serde_json::{Value, json};
 
 use crate::error::{AuthorError, BINDING};
+use crate::recording::{Recording, read_json};
 
 /// A plugin and an account, as `portolan dns providers set` takes it.
 #[derive(Debug, Args)]
@@ -23,8 +26,8 @@ pub(crate) struct AccountFlags {
     /// One of the plugin's settings; may be given several times
     #[arg(long = "setting", value_name = "KEY=VALUE", value_parser = flags::setting)]
     settings: Vec<(String, Value)>,
-    /// A host that the plugin may reach; may be given several times
-    #[arg(long = "host", value_name = "[https://]HOST[:PORT]")]
+    /// A host that the plugin may reach, over HTTPS unless it has another scheme; may be given several times
+    #[arg(long = "host", value_name = "[http://]HOST[:PORT]")]
     hosts: Vec<String>,
     /// The names of these hosts may lead to private addresses
     #[arg(long)]
@@ -33,36 +36,106 @@ pub(crate) struct AccountFlags {
     credentials: CredentialSources,
 }
 
+/// Whether requests go to the service, and whether they are kept.
+#[derive(Debug, Default, Args)]
+pub(crate) struct TapeFlags {
+    /// Write the account and all HTTP exchanges to this file, with credentials, tokens and signatures masked
+    #[arg(long, value_name = "FILE", conflicts_with = "replay")]
+    record: Option<PathBuf>,
+    /// Take the account and all responses from such a file, and send nothing
+    #[arg(long, value_name = "FILE")]
+    replay: Option<PathBuf>,
+}
+
+/// A sandbox with the default limits of a daemon.
+pub(crate) fn sandbox(cache_dir: Option<PathBuf>) -> Result<Arc<Sandbox>, AuthorError> {
+    let options = SandboxOptions {
+        cache_dir,
+        ..SandboxOptions::default()
+    };
+    Ok(Sandbox::new(options, &Registry::new())?)
+}
+
 impl AccountFlags {
-    /// Loads the plugin with the default limits of a daemon, and has it check its settings.
-    pub(crate) async fn connect(self) -> Result<Arc<dyn DnsProvider>, AuthorError> {
-        let credentials = self.credentials.read()?;
+    pub(crate) async fn load(&self, sandbox: &Arc<Sandbox>) -> Result<Plugin, AuthorError> {
         let component = fs::read(&self.file).map_err(AuthorError::file("read", &self.file))?;
-        let options = SandboxOptions {
-            cache_dir: cache_dir(),
-            ..SandboxOptions::default()
-        };
-        let plugin = Sandbox::new(options, &Registry::new())?
+        sandbox
             .load(component)
-            .await;
-        let plugin = plugin.map_err(AuthorError::component(&self.file))?;
-        let grant = |url: &String| json!({"url": url, "private": self.private});
-        let account = Account {
-            binding: BindingName::parse(BINDING).map_err(AuthorError::Argument)?,
-            plugin: plugin.manifest().name.clone(),
-            settings: self.settings.into_iter().collect(),
-            credentials,
-            hosts: self.hosts.iter().map(grant).collect(),
-            calls_per_second: None,
-        };
+            .await
+            .map_err(AuthorError::component(&self.file))
+    }
+
+    pub(crate) fn settings(&self) -> Value {
+        self.settings.iter().cloned().collect()
+    }
+
+    /// The account for calls that send nothing, with made-up credentials.
+    pub(crate) fn offline(&self, plugin: &Plugin) -> Arc<Grants> {
+        let asks = plugin.manifest().credentials.iter();
+        Arc::new(Grants {
+            binding: BINDING.to_owned(),
+            settings: self.settings(),
+            credentials: asks.map(|ask| made_up(&ask.name)).collect(),
+            ..Grants::default()
+        })
+    }
+
+    /// Loads a provider, has it check its settings, and works with it. A recording is written even if that fails.
+    pub(crate) async fn with_provider<T>(
+        self,
+        sandbox: &Arc<Sandbox>,
+        TapeFlags { record, replay }: TapeFlags,
+        work: impl AsyncFnOnce(&dyn DnsProvider) -> Result<T, AuthorError>,
+    ) -> Result<T, AuthorError> {
+        let plugin = self.load(sandbox).await?;
+        let mut recording: Recording = replay
+            .as_deref()
+            .map(read_json)
+            .transpose()?
+            .unwrap_or_default();
+        let tape = Arc::new(match replay {
+            Some(_) => Tape::replaying(std::mem::take(&mut recording.exchanges)),
+            None => Tape::default(),
+        });
+        if record.is_some() || replay.is_some() {
+            sandbox.use_tape(Arc::clone(&tape));
+        }
+        let account = self.account(&plugin, &mut recording)?;
         let provider = connect_to(&plugin, account).map_err(AuthorError::Account)?;
         provider.validate().await?;
-        Ok(provider)
+        let result = work(&*provider).await;
+        if let Some(file) = record {
+            recording.exchanges = tape.exchanges();
+            recording.write(&file)?;
+        }
+        result
+    }
+
+    /// Adds the flags to the account of a recording, and returns it.
+    fn account(self, plugin: &Plugin, recording: &mut Recording) -> Result<Account, AuthorError> {
+        let recorded = recording.credentials.iter().map(|name| made_up(name));
+        let credentials: BTreeMap<_, _> = recorded.chain(self.credentials.read()?).collect();
+        recording.credentials = credentials.keys().cloned().collect();
+        recording.settings.extend(self.settings);
+        let grant = |url: &String| json!({"url": url, "private": self.private});
+        recording.hosts.extend(self.hosts.iter().map(grant));
+        Ok(Account {
+            binding: BindingName::parse(BINDING).map_err(AuthorError::Argument)?,
+            plugin: plugin.manifest().name.clone(),
+            settings: recording.settings.clone().into(),
+            credentials,
+            hosts: recording.hosts.clone(),
+            calls_per_second: None,
+        })
     }
 }
 
+fn made_up(name: &str) -> (String, SecretString) {
+    (name.to_owned(), format!("a-made-up-{name}").into())
+}
+
 /// The user's own cache. It holds native code, so it must not be in a folder that came from somebody else.
-fn cache_dir() -> Option<PathBuf> {
+pub(crate) fn cache_dir() -> Option<PathBuf> {
     let named = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let usual = env::home_dir().map(|home| home.join(".cache"));
     let cache = named.into_iter().chain(usual).find(|it| it.is_absolute())?;

@@ -2,6 +2,8 @@
 
 use clap::Subcommand;
 
+use crate::bench::Bench;
+use crate::build::{Build, Dev};
 use crate::component::{Inspect, Pack};
 use crate::error::AuthorError;
 use crate::new::New;
@@ -10,16 +12,22 @@ use crate::run::{Run, Test};
 /// What authors do with plugins.
 #[derive(Debug, Subcommand)]
 pub enum AuthorCommand {
-    /// Create a folder with a DNS provider that builds and passes its tests, to start from
+    /// Create a folder with a plugin that builds and passes its tests, to start from
     New(New),
-    /// Put a manifest into a component, which makes it a plugin
+    /// Build plugin.wasm in such a folder
+    Build(Build),
+    /// Build it whenever a file changes, and have a daemon run each new version
+    Dev(Dev),
+    /// Put a manifest into a component or a core module, which makes it a plugin
     Pack(Pack),
     /// Show what a plugin is and what it asks for, without running it
     Inspect(Inspect),
-    /// Call a DNS provider in the sandbox, without a daemon
+    /// Call a plugin in the sandbox, without a daemon
     Run(Run),
     /// Run the conformance suite on a DNS provider, in a zone that it may change
     Test(Test),
+    /// Measure how long a plugin takes to load, and to be called
+    Bench(Bench),
 }
 
 impl AuthorCommand {
@@ -31,6 +39,9 @@ impl AuthorCommand {
         let runtime = || tokio::runtime::Runtime::new().map_err(AuthorError::Runtime);
         match self {
             Self::New(command) => command.run(),
+            Self::Build(command) => command.run(),
+            Self::Dev(command) => command.run(),
+            Self::Bench(command) => runtime()?.block_on(command.run()),
             Self::Pack(command) => command.run(),
             Self::Inspect(command) => command.run(),
             Self::Run(command) => runtime()?.block_on(command.run()),

@@ -4,11 +4,12 @@ use std::fs;
 use std::path::PathBuf;
 
 use clap::Args;
-use portolan_sandbox::{LoadError, MANIFEST_SECTION, Package, inspect};
+use portolan_sandbox::{LoadError, MANIFEST_SECTION, Manifest, Package, inspect};
 use serde_json::json;
 use wasm_encoder::{CustomSection, Section as _};
 
 use crate::error::AuthorError;
+use crate::module;
 use crate::output::Output;
 
 /// What standard libraries import whether a plugin uses it or not. In the sandbox it reaches nothing but the log.
@@ -17,12 +18,15 @@ const INERT: [&str; 4] = ["wasi:cli/", "wasi:filesystem/", "wasi:io/", "wasi:soc
 /// The flags of `portolan plugin pack`.
 #[derive(Debug, Args)]
 pub struct Pack {
-    /// The component (.wasm), as the tools of its language have built it
+    /// The component or the core module (.wasm), as the tools of its language have built it
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// The manifest (JSON)
     #[arg(long, value_name = "FILE", default_value = "manifest.json")]
     manifest: PathBuf,
+    /// The interfaces, for a core module that does not have their types
+    #[arg(long, value_name = "DIR", default_value = "wit")]
+    wit: PathBuf,
     /// Where the plugin goes [default: NAME.wasm, with the name in the manifest]
     #[arg(long = "output", short = 'o', value_name = "FILE")]
     target: Option<PathBuf>,
@@ -35,6 +39,16 @@ impl Pack {
     pub(crate) fn run(self) -> Result<String, AuthorError> {
         let read = |path| fs::read(path).map_err(AuthorError::file("read", path));
         let mut component = read(self.file.as_path())?;
+        if wasmparser::Parser::is_core_wasm(&component) {
+            let manifest = Manifest::parse(&read(&self.manifest)?);
+            let world = manifest.map_err(AuthorError::component(&self.file))?.world;
+            component = module::to_component(component, &world, &self.wit).map_err(|reason| {
+                AuthorError::Argument(format!(
+                    "cannot make a component of {}: {reason}",
+                    self.file.display()
+                ))
+            })?;
+        }
         match inspect(&component) {
             Err(LoadError::NoManifest) => {}
             Err(error) => return Err(AuthorError::component(&self.file)(error)),
@@ -51,14 +65,10 @@ impl Pack {
         };
         section.append_to(&mut component);
         let plugin = inspect(&component).map_err(AuthorError::component(&self.file))?;
-        let (name, version) = (&plugin.manifest.name, &plugin.manifest.version);
+        let name = &plugin.manifest.name;
         let target = self.target.unwrap_or_else(|| format!("{name}.wasm").into());
         fs::write(&target, component).map_err(AuthorError::file("write", &target))?;
-        let file = target.display().to_string();
-        let json = json!({"file": file, "name": name, "version": version, "digest": plugin.digest});
-        Ok(self
-            .output
-            .choose(format!("{file} is the plugin {name} {version}"), &json))
+        Ok(self.output.plugin(&target, &plugin))
     }
 }
 
@@ -87,16 +97,14 @@ impl Inspect {
         let rows = [
             ("plugin", format!("{} {}", manifest.name, manifest.version)),
             ("description", manifest.description.clone()),
-            ("world", format!("{} ({})", manifest.world, plugin.kind)),
+            ("world", format!("{} ({})", manifest.world, plugin.kind())),
             ("hosts", list(&manifest.hosts)),
-            (
-                "credentials",
-                list(manifest.credentials.iter().map(|it| &it.name)),
-            ),
+            ("credentials", list(&manifest.credentials)),
             (
                 "settings",
                 list(settings.into_iter().flat_map(|it| it.keys())),
             ),
+            ("exports", plugin.export()),
             ("imports", list(&imports)),
             ("inert imports", inert.len().to_string()),
             ("size", format!("{} bytes", plugin.size)),
@@ -107,8 +115,8 @@ impl Inspect {
         let rows =
             rows.map(|(name, value)| format!("{name:15}{}", value.replace(char::is_control, " ")));
         let json = json!({
-            "manifest": manifest, "kind": plugin.kind, "imports": imports, "inert_imports": inert,
-            "size": plugin.size, "digest": plugin.digest, "has_signature": package.signature.is_some(),
+            "manifest": manifest, "kind": plugin.kind(), "imports": imports, "inert_imports": inert,
+            "exports": [plugin.export()], "size": plugin.size, "digest": plugin.digest, "has_signature": package.signature.is_some(),
         });
         Ok(self.output.choose(rows.join("\n"), &json))
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use portolan_client::ClientError;
 use portolan_dns::suite::Broken;
 use portolan_dns::{ConnectError, ProviderError};
-use portolan_sandbox::{LoadError, SetupError};
+use portolan_sandbox::{CallError, LoadError, SetupError};
 
 /// The name of the account that the flags describe.
 pub(crate) const BINDING: &str = "trial";
@@ -44,6 +44,12 @@ pub enum AuthorError {
     /// The provider has failed.
     #[error("{}", with_flags(.0))]
     Provider(ProviderError),
+    /// A call has failed.
+    #[error(transparent)]
+    Call(#[from] CallError),
+    /// Another program has failed, and has said why.
+    #[error("`{0}` has failed")]
+    Program(String),
     /// The conformance suite has failed.
     #[error("the suite fails at the step \"{}\": {}", .0.step, with_flags(&.0.message))]
     Suite(Broken),

@@ -1,19 +1,26 @@
-//! The commands for authors of plugins. None of them needs a daemon.
+//! The commands for authors of plugins. Only `dev` needs a daemon.
 //!
 //! * `command`: [`AuthorCommand`], all of them. `output`: what they print, for people or as JSON.
-//! * `new`: a folder with a provider to start from, made of `examples/plugins` and `wit`.
-//! * `component`: `pack` puts the manifest into a component, and `inspect` shows what it is.
-//! * `run`: `run` calls a provider, and `test` has it take the conformance suite. `account` binds it for both.
+//! * `new`: a folder with a plugin to start from, made of `examples/plugins` and `wit`. `build`: `build` and `dev`.
+//! * `component`: `pack` puts the manifest into a component, and `inspect` shows what it is. `module`: makes a
+//!   component of a core module.
+//! * `run`: `run` calls a plugin, and `test` has a provider take the conformance suite. `bench`: times it.
+//! * `account` binds a provider for these. `recording`: the files of `--record` and `--replay`.
 
 #![forbid(unsafe_code)]
 
 mod account;
+mod bench;
+mod build;
 mod command;
 mod component;
 mod error;
+mod module;
 mod new;
 mod output;
+mod recording;
 mod run;
 
 pub use command::AuthorCommand;
 pub use error::AuthorError;
+pub use output::Output;

@@ -19,38 +19,77 @@ macro_rules! files {
 
 type Files = &'static [(&'static str, &'static str)];
 
-/// What a plugin has in every language.
-const COMMON: [Files; 4] = [
-    files!("examples/plugins/" => "": "Makefile", "service.py", ".gitignore"),
+/// What every plugin has.
+const COMMON: [Files; 3] = [
+    files!("examples/plugins/" => "": ".gitignore"),
     files!("wit/" => "wit/": "README.md"),
-    files!("wit/records-0.1.0/" => "wit/": "records.wit"),
-    files!("wit/plugin-0.1.0/" => "wit/deps/plugin-0.1.0/":
-        "clock.wit", "credentials.wit", "http.wit", "log.wit", "settings.wit"),
+    files!("wit/plugin-0.2.0/" => "wit/deps/plugin-0.2.0/":
+        "cache.wit", "clock.wit", "credentials.wit", "http.wit", "log.wit", "settings.wit"),
 ];
 
-const MANIFEST: &str = include_str!("../../../examples/plugins/manifest.json");
-/// The name in it, as JSON.
+/// What the plugins of a kind have, the manifest first.
+const PROVIDER: [Files; 2] = [
+    files!("examples/plugins/" => "": "manifest.json", "Makefile", "service.py"),
+    files!("wit/records-0.2.0/" => "wit/": "records.wit"),
+];
+
+const POLICY: [Files; 2] = [
+    files!("examples/plugins/policy/" => "": "manifest.json", "Makefile", "snapshot.json"),
+    files!("wit/migration-0.2.0/" => "wit/": "policy.wit"),
+];
+
+/// The name in their manifests, as JSON.
 const NAME: &str = "\"example\"";
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Language {
     Rust,
     Python,
+    /// JavaScript in QuickJS
     Js,
+    /// JavaScript in StarlingMonkey, which is larger and has `fetch`
+    JsFetch,
+    C,
+    #[value(hide = true)]
+    Go,
 }
 
 impl Language {
-    /// The provider's source first.
-    fn files(self) -> Files {
-        match self {
-            Self::Rust => {
+    /// The plugin's source first.
+    fn files(self, is_policy: bool) -> Result<Files, &'static str> {
+        Ok(match (self, is_policy) {
+            (Self::Go, _) => {
+                return Err(
+                    "there is no example in Go; \"Other languages\" in wit/README.md says why, and how to start",
+                );
+            }
+            (Self::Rust, false) => {
                 files!("examples/plugins/rust/" => "": "src/lib.rs", "build.mk", "Cargo.toml")
             }
-            Self::Python => files!("examples/plugins/python/" => "": "provider.py", "build.mk"),
-            Self::Js => {
+            (Self::Python, false) => {
+                files!("examples/plugins/python/" => "": "provider.py", "build.mk")
+            }
+            (Self::Js, false) => {
                 files!("examples/plugins/js/" => "": "provider.js", "build.mk", "package.json")
             }
-        }
+            (Self::JsFetch, false) => {
+                files!("examples/plugins/js-fetch/" => "": "provider.js", "build.mk", "package.json")
+            }
+            (Self::C, false) => {
+                files!("examples/plugins/c/" => "": "provider.c", "json.h", "build.mk")
+            }
+            (Self::Python, true) => {
+                files!("examples/plugins/policy/python/" => "": "policy.py", "build.mk")
+            }
+            (Self::Js, true) => {
+                files!("examples/plugins/policy/js/" => "": "policy.js", "build.mk", "package.json")
+            }
+            (_, true) => {
+                return Err(
+                    "a policy starts with --lang python or --lang js; in Rust, use the crate portolan-plugin",
+                );
+            }
+        })
     }
 }
 
@@ -63,6 +102,9 @@ pub struct New {
     /// The language to write it in
     #[arg(long, default_value = "rust")]
     lang: Language,
+    /// Start a migration policy, and not a DNS provider
+    #[arg(long)]
+    policy: bool,
     #[command(flatten)]
     output: Output,
 }
@@ -74,12 +116,20 @@ impl New {
             .file_name()
             .unwrap_or_default()
             .to_string_lossy();
-        let manifest = MANIFEST.replacen(NAME, &json!(name).to_string(), 1);
+        let own = self
+            .lang
+            .files(self.policy)
+            .map_err(|reason| AuthorError::Argument(reason.to_owned()))?;
+        let (mut of_kind, what) = match self.policy {
+            true => (POLICY.concat(), "a policy that evens out slots"),
+            false => (PROVIDER.concat(), "a provider for a made-up service"),
+        };
+        let manifest = of_kind[0].1.replacen(NAME, &json!(name).to_string(), 1);
+        of_kind[0].1 = &manifest;
         Manifest::parse(manifest.as_bytes()).map_err(AuthorError::component(&self.folder))?;
         // It fails if the folder exists, so nobody's work is overwritten.
         fs::create_dir(&self.folder).map_err(AuthorError::file("create", &self.folder))?;
-        let own = self.lang.files();
-        let files = [own, &[("manifest.json", &manifest)], &COMMON.concat()].concat();
+        let files = [own, &of_kind, &COMMON.concat()].concat();
         for (file, text) in &files {
             let path = self.folder.join(file);
             let made = path.parent().map_or(Ok(()), fs::create_dir_all);
@@ -89,7 +139,7 @@ impl New {
         let folder = self.folder.display().to_string();
         let files: Vec<&str> = files.iter().map(|(file, _)| *file).collect();
         let text = format!(
-            "{folder} has a provider for a made-up service. Run `make test` there, then change {} and \
+            "{folder} has {what}. Run `make test` there, then change {} and \
              manifest.json. wit/README.md explains both.",
             files[0]
         );

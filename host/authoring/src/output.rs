@@ -1,19 +1,30 @@
 //! What a command prints.
 
+use std::path::Path;
+
 use clap::Args;
-use serde_json::Value;
+use portolan_sandbox::Inspected;
+use serde_json::{Value, json};
 
 /// The flag that all commands have.
 #[derive(Debug, Args)]
-pub(crate) struct Output {
+pub struct Output {
     /// Print JSON
     #[arg(long, global = true)]
     json: bool,
 }
 
 impl Output {
+    /// Says which plugin a file is.
+    pub(crate) fn plugin(&self, file: &Path, plugin: &Inspected) -> String {
+        let (name, version) = (&plugin.manifest.name, &plugin.manifest.version);
+        let file = file.display().to_string();
+        let json = json!({"file": file, "name": name, "version": version, "digest": plugin.digest});
+        self.choose(format!("{file} is the plugin {name} {version}"), &json)
+    }
+
     /// One of the two forms of a result.
-    pub(crate) fn choose(&self, text: String, json: &Value) -> String {
+    pub fn choose(&self, text: String, json: &Value) -> String {
         match self.json {
             true => format!("{json:#}"),
             false => text,

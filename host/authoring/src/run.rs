@@ -1,21 +1,27 @@
 //! `portolan plugin run` and `test`.
 
+use std::path::{Path, PathBuf};
+
 use clap::{Args, ValueEnum};
-use portolan_dns::{DnsProvider, DomainName, ProviderError, ZoneName, observe, suite};
+use portolan_dns::{DnsProvider, DomainName, ProviderError, ZoneName, all_zones, observe, suite};
+use portolan_sandbox::migration::{Budget, MigrationPolicy};
 use serde_json::{Value, json};
 
-use crate::account::AccountFlags;
-use crate::error::AuthorError;
+use crate::account::{AccountFlags, TapeFlags, cache_dir, sandbox};
+use crate::error::{AuthorError, BINDING};
 use crate::output::Output;
+use crate::recording::read_json;
 
 /// A list with more pages is taken to have no end.
-const MAX_PAGES: usize = 10_000;
+pub(crate) const MAX_PAGES: usize = 1_000;
 
 /// The flags of `portolan plugin run`.
 #[derive(Debug, Args)]
 pub struct Run {
     #[command(flatten)]
     account: AccountFlags,
+    #[command(flatten)]
+    tape: TapeFlags,
     /// What to ask for
     function: Function,
     /// The zone, for `lines` and `read`
@@ -24,6 +30,9 @@ pub struct Run {
     /// Read only this name, relative to the zone
     #[arg(long)]
     name: Option<String>,
+    /// The cluster, for `propose`
+    #[arg(long, value_name = "FILE", default_value = "snapshot.json")]
+    snapshot: PathBuf,
     #[command(flatten)]
     output: Output,
 }
@@ -36,6 +45,8 @@ enum Function {
     Lines,
     /// The record sets of a zone, as the daemon sees them
     Read,
+    /// The plan of a policy, checked as the daemon checks it
+    Propose,
 }
 
 /// The items of a result, each for people and as JSON.
@@ -43,37 +54,72 @@ type Items = Vec<(String, Value)>;
 
 impl Run {
     pub(crate) async fn run(self) -> Result<String, AuthorError> {
-        let provider = self.account.connect().await?;
+        let (account, tape, sandbox) = (self.account, self.tape, sandbox(cache_dir())?);
         let missing = || AuthorError::Argument("name a zone with --zone".to_owned());
         let zone = self.zone.ok_or_else(missing);
         let items = match self.function {
-            Function::Zones => zones(&*provider).await?,
-            Function::Lines => lines(&*provider, &zone?).await?,
-            Function::Read => read(&*provider, &zone?, self.name.as_deref()).await?,
+            Function::Zones => {
+                account
+                    .with_provider(&sandbox, tape, async |it| Ok(zones(it).await?))
+                    .await?
+            }
+            Function::Lines => {
+                account
+                    .with_provider(&sandbox, tape, async |it| Ok(lines(it, &zone?).await?))
+                    .await?
+            }
+            Function::Read => {
+                let name = self.name.as_deref();
+                account
+                    .with_provider(&sandbox, tape, async |it| read(it, &zone?, name).await)
+                    .await?
+            }
+            Function::Propose => {
+                let policy = account.load(&sandbox).await?.policy(BINDING);
+                let (text, json) = propose(&policy, &account.settings(), &self.snapshot).await?;
+                return Ok(self.output.choose(text, &json));
+            }
         };
         let (lines, json): (Vec<_>, Vec<_>) = items.into_iter().unzip();
         Ok(self.output.choose(lines.join("\n"), &json.into()))
     }
 }
 
+async fn propose(
+    policy: &MigrationPolicy,
+    settings: &Value,
+    snapshot: &Path,
+) -> Result<(String, Value), AuthorError> {
+    let budget = Budget {
+        max_moves: 100,
+        max_slots: 16_384,
+        max_bytes: None,
+    };
+    policy.describe().await?;
+    policy.validate(settings).await?;
+    let plan = policy.plan(&read_json(snapshot)?, settings, budget).await?;
+    let mut lines = vec![format!(
+        "the plan is valid; its score goes from {} to {}",
+        plan.score_before, plan.score_after
+    )];
+    lines.extend(
+        plan.moves
+            .iter()
+            .map(|it| format!("slots {}-{}: {}", it.range.first, it.range.last, it.text)),
+    );
+    lines.extend(plan.nothing_to_do.clone());
+    Ok((lines.join("\n"), json!(plan)))
+}
+
 async fn zones(provider: &dyn DnsProvider) -> Result<Items, ProviderError> {
-    let (mut items, mut cursor) = (Items::new(), None);
-    for _ in 0..MAX_PAGES {
-        let page = provider.zones(cursor.as_deref()).await?;
-        items.extend(page.zones.iter().map(|zone| {
-            (
-                zone.name.to_string(),
-                json!({"name": zone.name, "min_ttl": zone.min_ttl}),
-            )
-        }));
-        cursor = page.next;
-        if cursor.is_none() {
-            return Ok(items);
-        }
-    }
-    Err(ProviderError::Invalid(
-        "the pages of zones do not end".to_owned(),
-    ))
+    let zones = all_zones(provider, MAX_PAGES).await?.into_iter();
+    let items = zones.map(|it| {
+        (
+            it.name.to_string(),
+            json!({"name": it.name, "min_ttl": it.min_ttl}),
+        )
+    });
+    Ok(items.collect())
 }
 
 async fn lines(provider: &dyn DnsProvider, zone: &ZoneName) -> Result<Items, ProviderError> {
@@ -109,6 +155,8 @@ async fn read(
 pub struct Test {
     #[command(flatten)]
     account: AccountFlags,
+    #[command(flatten)]
+    tape: TapeFlags,
     /// A zone that is not in use. The suite writes at its apex and at the names suite-…, and deletes that again
     #[arg(long, value_parser = ZoneName::parse)]
     zone: ZoneName,
@@ -118,9 +166,15 @@ pub struct Test {
 
 impl Test {
     pub(crate) async fn run(self) -> Result<String, AuthorError> {
-        let provider = self.account.connect().await?;
-        let report = suite::run_live(&*provider, &self.zone).await;
-        let refused = report.map_err(AuthorError::Suite)?.refused;
+        let sandbox = sandbox(cache_dir())?;
+        let report = self
+            .account
+            .with_provider(&sandbox, self.tape, async |provider| {
+                suite::run_live(provider, &self.zone)
+                    .await
+                    .map_err(AuthorError::Suite)
+            });
+        let refused = report.await?.refused;
         let mut text = "the plugin passes the conformance suite".to_owned();
         text.extend(refused.iter().map(|it| format!("\nit refuses {it}")));
         Ok(self

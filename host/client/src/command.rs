@@ -15,7 +15,7 @@ use crate::dns::DnsCommand;
 use crate::error::{ClientError, EXIT_CODES};
 use crate::key::{KeyState, Rotate};
 use crate::member::MemberCommand;
-use crate::plugin::{Accept, Install, List, Remove, Rollback, Show};
+use crate::plugin::{Accept, Install, List, Logs, Remove, Rollback, Show};
 use crate::run::Run;
 use crate::status::{Status, TROUBLE_CODES};
 use crate::tls::TlsCommand;
@@ -171,6 +171,15 @@ pub enum PluginCommand {
     /// Remove a plugin that nobody uses; files in plugin directories stay
     #[command(after_help = EXIT_CODES)]
     Remove(Verb<Remove>),
+    /// Show what a plugin has logged and printed on all members, and why calls of it were ended
+    #[command(after_help = EXIT_CODES)]
+    Logs(Verb<Logs>),
+    /// Put a plugin into an OCI registry
+    #[cfg(feature = "oci")]
+    Push(crate::plugin::oci::Push),
+    /// Get a plugin from an OCI registry
+    #[cfg(feature = "oci")]
+    Pull(crate::plugin::oci::Pull),
 }
 
 impl PluginCommand {
@@ -184,6 +193,11 @@ impl PluginCommand {
             Self::Show(verb) => run(verb.connection, verb.arguments),
             Self::Install(verb) => run(verb.connection, verb.arguments),
             Self::Accept(verb) => run(verb.connection, verb.arguments),
+            Self::Logs(verb) => run(verb.connection, verb.arguments),
+            #[cfg(feature = "oci")]
+            Self::Push(command) => print(command.run()),
+            #[cfg(feature = "oci")]
+            Self::Pull(command) => print(command.run()),
             Self::Rollback(verb) => run(verb.connection, verb.arguments),
             Self::Remove(verb) => run(verb.connection, verb.arguments),
         }
@@ -191,12 +205,22 @@ impl PluginCommand {
 }
 
 fn run(connection: Connection, command: impl Run) -> Result<(), ClientError> {
+    block_on(command.run(&Session::new(connection)?))
+}
+
+/// Runs a command that needs no server.
+#[cfg(feature = "oci")]
+fn print(command: impl Future<Output = Result<String, ClientError>>) -> Result<(), ClientError> {
+    use std::io::Write as _;
+    block_on(async { writeln!(io::stdout(), "{}", command.await?).map_err(ClientError::Output) })
+}
+
+fn block_on(command: impl Future<Output = Result<(), ClientError>>) -> Result<(), ClientError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|error| ClientError::Failed(format!("cannot start the runtime: {error}")))?;
-    let session = Session::new(connection)?;
-    match runtime.block_on(command.run(&session)) {
+    match runtime.block_on(command) {
         // The reader has closed the pipe, as `head` does.
         Err(ClientError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         outcome => outcome,

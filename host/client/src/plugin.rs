@@ -1,13 +1,18 @@
 //! `portolan plugin`, as far as it asks a server.
 
-use std::path::PathBuf;
+mod logs;
+#[cfg(feature = "oci")]
+pub(crate) mod oci;
+
+use std::path::{Path, PathBuf};
 
 use clap::Args;
-use portolan_sandbox::{Manifest, Package};
+use portolan_sandbox::{CredentialAsk, Inspected, Package, inspect};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
 
+pub(crate) use self::logs::Logs;
 use crate::api::{Answer, Request};
 use crate::connection::Session;
 use crate::dns::paths::segment;
@@ -35,8 +40,8 @@ pub struct Show {
 /// A component to install.
 #[derive(Debug, Args)]
 pub struct Install {
-    /// The component (.wasm); its signature is sent with it if FILE.minisig is there
-    #[arg(value_name = "FILE")]
+    /// The component (.wasm), with its signature if FILE.minisig is there; or its place in a registry
+    #[arg(value_name = "FILE|oci://REFERENCE")]
     file: PathBuf,
     /// Install it even if it does not work for all who use the plugin
     #[arg(long)]
@@ -108,15 +113,12 @@ struct Acceptance {
 #[derive(Debug, Deserialize)]
 struct Held {
     hosts: Vec<Value>,
-    credentials: Vec<Credential>,
+    credentials: Vec<CredentialAsk>,
+    #[serde(default)]
+    uncovered_tokens: Vec<String>,
     settings: Vec<String>,
     imports: Vec<String>,
     breaks: Vec<Broken>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Credential {
-    name: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -181,12 +183,8 @@ impl Run for Show {
 
 impl Run for Install {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
-        let file = self.file.display();
-        let package = Package::read(&self.file)
-            .map_err(|error| ClientError::Usage(format!("cannot read {file}: {error}")))?;
-        let manifest = Manifest::of(&package.component)
-            .map_err(|error| ClientError::Usage(format!("{file} is no plugin: {error}")))?;
-        let path = path(&manifest.name, "", self.force);
+        let (package, plugin) = read(&self.file).await?;
+        let path = path(&plugin.manifest.name, "", self.force);
         let mut attempts = 1;
         let answer = loop {
             let component = package.component.clone();
@@ -226,6 +224,26 @@ impl Run for Remove {
         let answer = send(session, Method::DELETE, &path).await?;
         session.done(&answer, format!("the plugin {} is removed", self.name))
     }
+}
+
+/// Reads a plugin from a file or from a registry, and checks it.
+async fn read(source: &Path) -> Result<(Package, Inspected), ClientError> {
+    let name = source.to_string_lossy();
+    let package = match name.starts_with("oci://") {
+        #[cfg(feature = "oci")]
+        true => oci::pull(&name).await?,
+        #[cfg(not(feature = "oci"))]
+        true => {
+            return Err(ClientError::Usage(
+                "this program was built without the feature `oci`".to_owned(),
+            ));
+        }
+        false => Package::read(source)
+            .map_err(|error| ClientError::Usage(format!("cannot read {name}: {error}")))?,
+    };
+    let plugin = inspect(&package.component)
+        .map_err(|error| ClientError::Usage(format!("{name} is no plugin: {error}")))?;
+    Ok((package, plugin))
 }
 
 fn path(name: &str, action: &str, force: bool) -> String {
@@ -338,12 +356,13 @@ fn plugin_text(plugin: &Plugin) -> String {
 /// What a version that waits would change.
 fn changes(held: &Held) -> Vec<String> {
     let credentials = held.credentials.iter();
-    let named: [(&str, Vec<String>); 4] = [
+    let named: [(&str, Vec<String>); 5] = [
         ("new hosts", held.hosts.iter().map(json_text).collect()),
         (
             "new credentials",
-            credentials.map(|it| it.name.clone()).collect(),
+            credentials.map(ToString::to_string).collect(),
         ),
+        ("tokens that it could see", held.uncovered_tokens.clone()),
         ("changed settings", held.settings.clone()),
         ("new imports", held.imports.clone()),
     ];

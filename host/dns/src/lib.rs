@@ -30,6 +30,7 @@ mod provider;
 mod record;
 pub mod single_records;
 pub mod suite;
+mod tally;
 
 #[cfg(any(test, feature = "testing"))]
 pub mod fixtures;
@@ -45,7 +46,7 @@ pub use names::{
     BindingName, DomainName, LineCode, RecordType, ServiceName, SetId, SiteCode, Ttl, ZoneName,
 };
 pub use normalize::normalize;
-pub use observe::{Observation, observe};
+pub use observe::{Observation, all_zones, observe};
 pub use plan::{
     Action, ActionKind, Normalized, Owned, Ownership, Plan, Refusal, Situation, Wanted,
 };

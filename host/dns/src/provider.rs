@@ -1,6 +1,6 @@
 //! The port: a DNS service as the daemon sees it, whatever implements it.
 //!
-//! It mirrors the plugins' contract (`wit/dns-0.1.0/provider.wit`, whose documentation applies here, too)
+//! It mirrors the plugins' contract (`wit/dns-0.2.0/provider.wit`, whose documentation applies here, too)
 //! with this crate's own checked types. Installed plugins implement it, and so do the embedded DNS server
 //! and the in-memory twin for tests. One suite runs on all of them.
 
@@ -67,8 +67,6 @@ pub struct Caps {
     pub changes_per_call: u32,
     /// How long after a change a read may still show the old state.
     pub settle: Duration,
-    /// The hosts that it calls unless the settings name others.
-    pub hosts: Vec<String>,
 }
 
 impl Caps {
@@ -114,6 +112,8 @@ pub struct RecordPage {
     /// How many more there were with names, types or lines that this daemon would never write. They are
     /// somebody else's: counted and left alone.
     pub foreign: usize,
+    /// The number of sets on all pages together, foreign ones included, if the service reports it.
+    pub total: Option<u32>,
     /// The cursor of the next page; none after the last.
     pub next: Option<String>,
 }

@@ -1,9 +1,10 @@
 //! Record sets on top of a service that lists, adds, updates and deletes single records.
 //!
-//! [`RecordService`] mirrors `wit/records-0.1.0/records.wit`, and [`RecordSets`] makes a [`DnsProvider`] of it.
+//! [`RecordService`] mirrors `wit/records-0.2.0/records.wit`, and [`RecordSets`] makes a [`DnsProvider`] of it.
 
 mod list;
 mod service;
+mod spelling;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -18,7 +19,6 @@ use tokio::time::Instant;
 use self::list::{Listed, list, set_of};
 pub use self::service::{Description, Page, Record, RecordService, Step};
 use self::steps::steps;
-use crate::content::canonical;
 use crate::names::{DomainName, LineCode, ZoneName};
 use crate::provider::{
     Caps, Change, DnsProvider, Features, Line, Outcome, PerItem, ProviderError, RecordPage, Zone,
@@ -29,7 +29,7 @@ use crate::record::{RecordData, RecordSet, RecordValue};
 /// The most values of a set. Each one is a request.
 const MAX_VALUES: u32 = 100;
 /// How many changes share one read.
-const CHANGES_PER_CALL: u32 = 20;
+const CHANGES_PER_CALL: u32 = 50;
 /// Up to this many names are read one by one. For more, the whole zone is read.
 const NAMES_READ_SINGLY: usize = 8;
 /// No change begins later than this after the first one: what was read gets old, and so does the caller's proof
@@ -57,6 +57,14 @@ impl<S: RecordService> RecordSets<S> {
             .await
     }
 
+    async fn list(
+        &self,
+        zone: &ZoneName,
+        name: Option<&DomainName>,
+    ) -> Result<Listed, ProviderError> {
+        list(&self.service, self.description().await?, zone, name).await
+    }
+
     /// The records at the names of these changes, and perhaps others.
     async fn concerned(
         &self,
@@ -65,11 +73,11 @@ impl<S: RecordService> RecordSets<S> {
     ) -> Result<Listed, ProviderError> {
         let names: BTreeSet<&DomainName> = changes.iter().map(|it| &it.key.name).collect();
         if names.len() > NAMES_READ_SINGLY {
-            return list(&self.service, zone, None).await;
+            return self.list(zone, None).await;
         }
         let mut all = Listed::default();
         for name in names {
-            let listed = list(&self.service, zone, Some(name)).await?;
+            let listed = self.list(zone, Some(name)).await?;
             all.records.extend(listed.records);
         }
         Ok(all)
@@ -91,10 +99,29 @@ impl<S: RecordService> RecordSets<S> {
         if current.as_ref() != change.before.as_ref().map(|set| &set.data) {
             return Ok(Outcome::Stale);
         }
-        let steps = steps(&change.key, records, after.as_ref());
+        let mut steps = steps(&change.key, records, after.as_ref());
+        for step in &mut steps {
+            let is_written = !matches!(step, Step::Delete(_));
+            let (Step::Add(record) | Step::Update(record) | Step::Delete(record)) = step;
+            match description.sent(&record.key.rtype, &record.content) {
+                Ok(content) => record.content = content,
+                Err(reason) if is_written => return Err(ProviderError::Unsupported(reason)),
+                Err(_) => {}
+            }
+        }
         for (done, step) in steps.iter().enumerate() {
             match self.service.write(zone, step).await {
                 Ok(()) => {}
+                // Somebody has just deleted the record, unless the plugin asks for a wrong path.
+                Err(error @ ProviderError::NotFound(_)) if done == 0 => {
+                    let mut listed = self.list(zone, Some(&change.key.name)).await?;
+                    let is_same = listed.records.remove(&change.key).unwrap_or_default() == records;
+                    return if is_same {
+                        Err(error)
+                    } else {
+                        Ok(Outcome::Stale)
+                    };
+                }
                 // "Transient" would promise that nothing was changed.
                 Err(ProviderError::Transient(text)) if done > 0 => {
                     let text = format!("after {done} of {} steps: {text}", steps.len());
@@ -121,7 +148,6 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
             max_values: MAX_VALUES,
             changes_per_call: CHANGES_PER_CALL,
             settle: description.settle,
-            hosts: description.hosts.clone(),
         })
     }
 
@@ -156,11 +182,12 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
         _cursor: Option<&str>,
     ) -> Result<RecordPage, ProviderError> {
         let caps = self.describe().await?;
-        let listed = list(&self.service, zone, name).await?;
+        let listed = self.list(zone, name).await?;
         let sets = listed.records.values().filter_map(|it| set_of(it));
         Ok(RecordPage {
             sets: sets.filter(|set| caps.holds(&set.key.rtype)).collect(),
             foreign: listed.foreign,
+            total: None,
             next: None,
         })
     }
@@ -171,7 +198,42 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
         wanted: &[RecordSet],
     ) -> Result<PerItem<RecordSet>, ProviderError> {
         let description = self.description().await?;
-        Ok(wanted.iter().map(|set| normal(description, set)).collect())
+        let mut results: PerItem<RecordSet> =
+            wanted.iter().map(|set| normal(description, set)).collect();
+        let (mut records, mut places, mut refused) = (Vec::new(), Vec::new(), Vec::new());
+        for (place, result) in results.iter().enumerate() {
+            let Ok(RecordSet { key, data, .. }) = result else {
+                continue;
+            };
+            for value in &data.values {
+                match description.sent(&key.rtype, &value.content) {
+                    Ok(content) => {
+                        places.push(place);
+                        records.push(Record {
+                            id: String::new(),
+                            key: key.clone(),
+                            ttl: data.ttl,
+                            content,
+                        });
+                    }
+                    Err(reason) => refused.push((place, reason)),
+                }
+            }
+        }
+        let objections = self.service.objections(&records).await?;
+        refused.extend(
+            places
+                .into_iter()
+                .zip(objections)
+                .filter_map(|(place, it)| Some((place, it?))),
+        );
+        for (place, reason) in refused {
+            results[place] = Err(ProviderError::Unsupported(format!(
+                "{}: {reason}",
+                wanted[place].key
+            )));
+        }
+        Ok(results)
     }
 
     /// In the given order, which the plan has chosen.
@@ -218,7 +280,7 @@ fn normal(description: &Description, set: &RecordSet) -> Result<RecordSet, Provi
         if value.weight.is_some() || !value.enabled {
             return unsupported("weights, and cannot disable values");
         }
-        let content = canonical(&key.rtype, &value.content);
+        let content = description.stored(&key.rtype, &value.content);
         contents.insert(content.map_err(|why| ProviderError::Invalid(format!("{key}: {why}")))?);
     }
     let data = RecordData {

@@ -42,6 +42,8 @@ pub enum ReadFault {
     Refuse(ProviderError),
     /// The page names itself as the next one.
     Circle,
+    /// The page is empty, and the last one.
+    Empty,
 }
 
 /// A false answer of a provider.
@@ -49,6 +51,8 @@ pub enum ReadFault {
 pub enum Lie {
     /// It reads a set of another zone as a part of this one.
     ReadsAnotherZone,
+    /// It reads fewer sets than it says that there are.
+    EndsEarly,
     /// It reads each set twice.
     ReadsTwice,
     /// Each of its pages is empty, and names the same one as the next.
@@ -124,7 +128,6 @@ impl Twin {
             max_values: 8,
             changes_per_call: 50,
             settle: Duration::ZERO,
-            hosts: Vec::new(),
         };
         Arc::new(Self {
             zones,
@@ -401,9 +404,12 @@ impl DnsProvider for Twin {
             .collect();
         let to = (from + self.page_size).min(sets.len());
         let next = match fault {
+            Some(ReadFault::Empty) => return Ok(RecordPage::default()),
             Some(ReadFault::Circle) => Some(from.to_string()),
             _ => (to < sets.len()).then(|| to.to_string()),
         };
+        let all = u32::try_from(sets.len()).ok();
+        let total = all.filter(|_| state.lie == Some(Lie::EndsEarly));
         let mut sets = sets[from.min(to)..to].to_vec();
         let mut next = next;
         match state.lie {
@@ -411,6 +417,7 @@ impl DnsProvider for Twin {
                 sets.clear();
                 next = Some("again".to_owned());
             }
+            Some(Lie::EndsEarly) => (sets, next) = (Vec::new(), None),
             Some(Lie::ReadsTwice) => sets.extend(sets.clone()),
             Some(Lie::ReadsAnotherZone) => {
                 for set in &mut sets {
@@ -420,6 +427,7 @@ impl DnsProvider for Twin {
             _ => {}
         }
         Ok(RecordPage {
+            total,
             sets,
             foreign: 0,
             next,

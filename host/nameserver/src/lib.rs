@@ -21,6 +21,8 @@ mod client;
 mod documents;
 mod error;
 mod follow;
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
 mod limiter;
 mod lines;
 mod lines_file;

@@ -291,7 +291,6 @@ impl DnsProvider for Local {
             max_values: MAX_VALUES,
             changes_per_call: CHANGES as u32,
             settle: Duration::ZERO,
-            hosts: Vec::new(),
         })
     }
 
@@ -370,6 +369,7 @@ impl DnsProvider for Local {
         }
         let last = page.items.last().map(|(key, _)| key.to_string());
         Ok(RecordPage {
+            total: None,
             foreign: page.items.len() - sets.len(),
             sets,
             next: last.filter(|_| page.more),

@@ -20,6 +20,8 @@ pub struct Held {
     pub hosts: Vec<HostGrant>,
     /// The credentials that only the new version requests, or requests in another way.
     pub credentials: Vec<CredentialAsk>,
+    /// The tokens that the host would no longer take out of responses, so that the new version could see them.
+    pub uncovered_tokens: Vec<String>,
     /// The names of settings that are new, gone, or of another form.
     pub settings: Vec<String>,
     /// The interfaces that only the new version imports.
@@ -31,7 +33,12 @@ pub struct Held {
 impl Held {
     /// The difference to a version with this manifest and these imports.
     pub(crate) fn new(trusted: Trusted, version: String, asks: &Asks, imports: &[String]) -> Self {
+        let places = |asks: &Asks| -> Vec<String> {
+            let tokens = asks.credentials.iter().filter_map(|it| it.token.as_ref());
+            tokens.map(|token| token.from.to_string()).collect()
+        };
         Self {
+            uncovered_tokens: new_in(&places(&trusted.asks), &places(asks)),
             from: trusted.version,
             to: version,
             hosts: new_in(&asks.hosts, &trusted.asks.hosts),
@@ -94,10 +101,10 @@ mod tests {
             size: 3,
             asks: asks(
                 json!(["api.example"]),
-                json!([key]),
+                json!([key, {"name": "session", "token": {"from": {"cookie": "sid"}}}]),
                 json!({"properties": {"url": url, "gone": url, "zone": url}}),
             ),
-            imports: vec!["portolan:plugin/log@0.1.0".into()],
+            imports: vec!["portolan:plugin/log@0.2.0".into()],
             by: "admin".into(),
             at_ms: 1,
             previous: None,
@@ -107,7 +114,7 @@ mod tests {
             json!([key, {"name": "token"}]),
             json!({"properties": {"url": url, "zone": url, "new": url}, "required": ["zone"]}),
         );
-        let imports = ["portolan:plugin/http@0.1.0", "portolan:plugin/log@0.1.0"];
+        let imports = ["portolan:plugin/http@0.2.0", "portolan:plugin/log@0.2.0"];
         let held = Held::new(old, "0.2.0".into(), &new, &imports.map(str::to_owned));
         let shown = serde_json::to_value(&held).unwrap();
         assert_eq!(shown["from"], "0.1.0");
@@ -115,7 +122,8 @@ mod tests {
         assert_eq!(shown["hosts"], json!(["http://new.example"]));
         assert_eq!(shown["credentials"][0]["name"], "token");
         assert_eq!(held.credentials.len(), 1);
+        assert_eq!(held.uncovered_tokens, ["the cookie \"sid\""]);
         assert_eq!(held.settings, ["gone", "new", "zone"]);
-        assert_eq!(held.imports, ["portolan:plugin/http@0.1.0"]);
+        assert_eq!(held.imports, ["portolan:plugin/http@0.2.0"]);
     }
 }

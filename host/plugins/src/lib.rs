@@ -8,6 +8,7 @@
 //!   port to the users of plugins, for whom a new version is tried first.
 //! * `kept`: the components in the data directory. `members`: how members get them from one another.
 //!   `holder`: which members have one.
+//! * `log`: what a plugin has logged on all members.
 //! * `follow`: every member follows the records; the leader adds those that are missing.
 
 #![forbid(unsafe_code)]
@@ -18,6 +19,7 @@ mod follow;
 mod held;
 mod holder;
 mod kept;
+mod log;
 mod members;
 mod record;
 mod trust;
@@ -27,6 +29,7 @@ pub use digest::Digest;
 pub use error::PluginsError;
 pub use held::Held;
 pub use holder::Holder;
+pub use log::{Log, LogCursor, MemberLine};
 pub use record::Trusted;
 pub use trust::{Accepted, PluginTrust, TrustMode, component_dir};
 pub use users::{Broken, Users};

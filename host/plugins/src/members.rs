@@ -16,6 +16,7 @@ use crate::digest::Digest;
 use crate::error::PluginsError;
 use crate::holder::Holder;
 use crate::kept::read;
+use crate::log::{self, Log, LogCursor};
 use crate::trust::{PluginTrust, TrustMode};
 
 const PART: &str = "plugin-part";
@@ -67,6 +68,18 @@ impl PluginTrust {
                 serde_json::to_vec(&reason).unwrap_or_default()
             }
         });
+        let weak = Arc::downgrade(self);
+        self.member.on_ask(log::TOPIC, move |question| {
+            let answer = weak
+                .upgrade()
+                .and_then(|trust| log::answer(&trust.plugins, &question));
+            std::future::ready(answer.unwrap_or_default())
+        });
+    }
+
+    /// The last lines of a plugin on all members, without those that are known.
+    pub async fn log(&self, name: &str, known: LogCursor) -> Log {
+        log::gather(&self.member, &self.plugins, name, known).await
     }
 
     async fn part(&self, asked: Part) -> Option<Vec<u8>> {

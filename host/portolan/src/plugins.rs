@@ -8,12 +8,13 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
-use portolan_authoring::AuthorCommand;
+use portolan_authoring::{AuthorCommand, Output};
 use portolan_plugins::component_dir;
 use portolan_sandbox::{
     Compiler, Plugin, Sandbox, SandboxOptions, compile_for_parent, plugin_files,
 };
 use prometheus::Registry;
+use serde_json::json;
 
 use crate::options::Options;
 use crate::signing::{Keygen, Sign, Verify};
@@ -59,6 +60,8 @@ pub struct Compile {
     /// The daemon's data directory, which has the cache; the daemon may run [default: ./portolan-data]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
+    #[command(flatten)]
+    output: Output,
 }
 
 impl PluginCommand {
@@ -75,8 +78,12 @@ impl PluginCommand {
             Self::Compiler => Ok(compile_for_parent()?),
             Self::Client(command) => Ok(command.run()?),
             Self::Author(command) => {
-                // For what plugins log and print.
-                telemetry::start(&LogOptions::default())?;
+                // Only what plugins log and print. The sandbox's warnings are in the command's own error.
+                let level = "warn,portolan_sandbox=error,portolan::plugin=info".to_owned();
+                telemetry::start(&LogOptions {
+                    level,
+                    ..LogOptions::default()
+                })?;
                 let _ = rustls::crypto::ring::default_provider().install_default();
                 Ok(writeln!(stdout(), "{}", command.run()?)?)
             }
@@ -124,7 +131,16 @@ impl Compile {
         let mut compiled = Vec::new();
         for file in &files {
             let plugin = runtime.block_on(load(&sandbox, file));
-            writeln!(stdout(), "{}", line(file, &plugin))?;
+            let json = json!({
+                "file": file.display().to_string(),
+                "digest": plugin.as_ref().ok().map(Plugin::digest),
+                "error": plugin.as_ref().err().map(|error| format!("{error:#}")),
+            });
+            writeln!(
+                stdout(),
+                "{}",
+                self.output.choose(line(file, &plugin), &json)
+            )?;
             compiled.extend(plugin);
         }
 

@@ -7,7 +7,9 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use portolan_sandbox::{Manifest, Package, PublicKey, SecretKey};
+use portolan_authoring::Output;
+use portolan_sandbox::{Package, PublicKey, SecretKey, inspect};
+use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::options::Options;
@@ -18,6 +20,8 @@ pub struct Keygen {
     /// The file to write the secret key to; it must not exist
     #[arg(value_name = "KEYFILE")]
     file: PathBuf,
+    #[command(flatten)]
+    output: Output,
 }
 
 /// The flags of `portolan plugin sign`.
@@ -29,6 +33,8 @@ pub struct Sign {
     /// The secret key, from `portolan plugin keygen` or from minisign without a password
     #[arg(long, value_name = "KEYFILE")]
     key: PathBuf,
+    #[command(flatten)]
+    output: Output,
 }
 
 /// The flags of `portolan plugin verify`.
@@ -43,6 +49,8 @@ pub struct Verify {
     /// The daemon's configuration file (TOML) [env: PORTOLAN_CONFIG]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    #[command(flatten)]
+    output: Output,
 }
 
 impl Keygen {
@@ -56,7 +64,9 @@ impl Keygen {
             .and_then(|mut file| file.write_all(text.as_bytes()));
         let file = self.file.display();
         written.with_context(|| format!("cannot write {file}"))?;
-        writeln!(stdout(), "{}", SecretKey::parse(&text)?.public())?;
+        let public = SecretKey::parse(&text)?.public().to_string();
+        let json = json!({"public_key": public});
+        writeln!(stdout(), "{}", self.output.choose(public, &json))?;
         eprintln!(
             "This is the public key, for `plugins_keys` in the configuration of every member. The secret key is in \
              {file}, without a password: keep it where only you can read it."
@@ -70,7 +80,9 @@ impl Sign {
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let (file, key) = (self.file.display(), self.key.display());
         let component = fs::read(&self.file).with_context(|| format!("cannot read {file}"))?;
-        let manifest = Manifest::of(&component).with_context(|| format!("{file} is no plugin"))?;
+        let manifest = inspect(&component)
+            .with_context(|| format!("{file} is no plugin"))?
+            .manifest;
         let text = fs::read_to_string(&self.key).map(Zeroizing::new);
         let text = text.with_context(|| format!("cannot read {key}"))?;
         let secret = SecretKey::parse(&text).with_context(|| format!("cannot use {key}"))?;
@@ -78,7 +90,9 @@ impl Sign {
         let path = Package::signature_file(&self.file);
         let written = fs::write(&path, secret.sign(&component, &comment));
         written.with_context(|| format!("cannot write {}", path.display()))?;
-        Ok(writeln!(stdout(), "{}", path.display())?)
+        let path = path.display().to_string();
+        let json = json!({"signature_file": path});
+        Ok(writeln!(stdout(), "{}", self.output.choose(path, &json))?)
     }
 }
 
@@ -102,6 +116,8 @@ impl Verify {
         let file = self.file.display();
         let package = Package::read(&self.file).with_context(|| format!("cannot read {file}"))?;
         let signer = package.signer(&keys).with_context(|| file.to_string())?;
-        Ok(writeln!(stdout(), "{file}: signed with the key {signer}")?)
+        let text = format!("{file}: signed with the key {signer}");
+        let json = json!({"signed_by": signer.to_string()});
+        Ok(writeln!(stdout(), "{}", self.output.choose(text, &json))?)
     }
 }

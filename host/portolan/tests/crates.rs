@@ -21,6 +21,7 @@ const LAYERS: &[&[(&str, &str)]] = &[
     ],
     &[
         ("rdata", "What DNS records hold, and zone files."),
+        ("credentials", "What plugins use without seeing it."),
         ("tsig", "Signed DNS messages."),
         ("consensus", "The Raft group, which keeps all copies equal."),
         ("engine", "The protocol of Kvrocks, Redis and Valkey nodes."),

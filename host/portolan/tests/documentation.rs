@@ -224,7 +224,12 @@ fn sources(directory: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn every_defence_has_a_test_that_shows_it() {
-    let page = fs::read_to_string(root().join("docs/security.md")).unwrap();
+    has_tests_for_its_defences("docs/security.md");
+    has_tests_for_its_defences("docs/threat-model.md");
+}
+
+fn has_tests_for_its_defences(page: &str) {
+    let page = fs::read_to_string(root().join(page)).unwrap();
     let (_, section) = page.split_once("\n## Defences\n").unwrap();
     let rows = section.lines().take_while(|line| !line.starts_with('#'));
     // Behind the head of the table, and the line below that.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::{BindingError, Grants, guard::Guard};
+use crate::{BindingError, Grants, expiring::Expiring, guard::Guard, zone_handles::ZoneHandles};
 
 /// The state that all calls of one binding share.
 pub(crate) struct Binding {
@@ -14,6 +14,9 @@ pub(crate) struct Binding {
     /// Whether the binding fits the manifest. Checked once.
     pub(crate) fits: Result<(), BindingError>,
     pub(crate) guard: Guard,
+    /// `portolan:plugin/cache`. Like tokens, it is never written to a disk.
+    pub(crate) cache: Expiring<256, 4096>,
+    pub(crate) zones: ZoneHandles,
 }
 
 /// A binding's settings; null becomes an empty object.

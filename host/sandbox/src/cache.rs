@@ -12,8 +12,8 @@ use std::{
     time::SystemTime,
 };
 
-use sha2::{Digest, Sha256};
 use wasmtime::{Engine, component::Component};
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::{SetupError, native};
 
@@ -31,13 +31,14 @@ pub(crate) struct CodeCache {
 /// Code that this program has compiled, in this process or in another one: its digest, and the code.
 pub(crate) struct OwnCode(Vec<u8>);
 
-const DIGEST_BYTES: usize = 32;
+/// The digest finds damage. It cannot find a forgery, against which the permissions of the directory protect.
+const DIGEST_BYTES: usize = 16;
 
 impl OwnCode {
     /// Compiles a component for engines that are set up like this one.
     pub(crate) fn compile(engine: &Engine, component: &[u8]) -> wasmtime::Result<Self> {
         let code = engine.precompile_component(component)?;
-        let mut bytes = Sha256::digest(&code).to_vec();
+        let mut bytes = xxh3_128(&code).to_be_bytes().to_vec();
         bytes.extend_from_slice(&code);
         Ok(Self(bytes))
     }
@@ -45,7 +46,7 @@ impl OwnCode {
     /// Takes back what [`OwnCode::with_digest`] has returned; none if it has changed since then.
     pub(crate) fn checked(bytes: Vec<u8>) -> Option<Self> {
         let (digest, code) = bytes.split_at_checked(DIGEST_BYTES)?;
-        (Sha256::digest(code).as_slice() == digest).then_some(Self(bytes))
+        (xxh3_128(code).to_be_bytes() == digest).then_some(Self(bytes))
     }
 
     pub(crate) fn as_bytes(&self) -> &[u8] {
@@ -80,6 +81,7 @@ impl CodeCache {
         }
         let mut hasher = DefaultHasher::new();
         engine.precompile_compatibility_hash().hash(&mut hasher);
+        DIGEST_BYTES.hash(&mut hasher);
         let engine = format!("{:016x}", hasher.finish());
         Ok(Self {
             dir: dir.to_owned(),

@@ -8,37 +8,41 @@ use std::{
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::task::AbortOnDropHandle;
-use wasmtime::{Store, Trap};
+use wasmtime::{CallHook, Store, Trap, UpdateDeadline};
 use wasmtime_wasi::I32Exit;
 
 use crate::{
     CallError, CallSite, Plugin, PolicyError, ProviderError,
     binding::Binding,
+    exports::{Arguments, Exports, Returned},
     guard::Budget,
-    log::{CallLog, shortened},
+    log::{CallLog, quoted},
+    meter::{Ended, metered},
     plugin::Inner,
-    state::{Ended, State},
+    state::State,
 };
 
-/// The work of a call in its store: it creates the instance and calls one function of its
-/// interface.
-pub(crate) type Run<T> =
-    Box<dyn for<'a> FnOnce(&'a mut Store<State>) -> Running<'a, Result<T, OwnError>> + Send>;
+/// The work of a call in its store.
+type Run<T> = Box<dyn for<'a> FnOnce(&'a Exports, &'a mut Store<State>) -> Running<'a, T> + Send>;
 
-/// A running function of an instance.
-pub(crate) type Running<'a, T> = Pin<Box<dyn Future<Output = wasmtime::Result<T>> + Send + 'a>>;
+type Running<'a, T> = Pin<Box<dyn Future<Output = wasmtime::Result<T>> + Send + 'a>>;
 
-/// The plugin's own error, with the type of its world.
-pub(crate) enum OwnError {
+/// Why the result of a function is no success.
+pub(crate) enum Rejection {
     Provider(ProviderError),
     Policy(PolicyError),
+    /// It cannot be valid.
+    Answer(String),
+}
+
+impl From<String> for Rejection {
+    fn from(reason: String) -> Self {
+        Self::Answer(reason)
+    }
 }
 
 /// Bytes that one host call may carry in addition to the request body: headers, URL, log fields.
 const HOST_CALL_OVERHEAD: usize = 1 << 20;
-
-/// The most characters that are kept of a failure's text. A plugin can quote a whole result in it.
-const LONGEST_FAILURE: usize = 4_000;
 
 /// Whether a function may send requests.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,32 +51,51 @@ pub(crate) enum Http {
     Refused,
 }
 
-/// Calls `function` in a fresh instance of `plugin` and validates the result with `check`.
-pub(crate) async fn call<T: Send + 'static>(
-    plugin: &Plugin,
-    binding: &Arc<Binding>,
-    function: &'static str,
-    http: Http,
-    run: Run<T>,
-    check: impl FnOnce(&T) -> Result<(), String>,
-) -> Result<T, CallError> {
-    let inner = &plugin.inner;
-    let at = CallSite {
-        plugin: plugin.manifest().name.clone(),
-        binding: binding.grants.binding.clone(),
-        function,
-    };
-    let result = admitted(inner, binding, &at, http, run)
-        .await
-        .and_then(|(value, denial)| {
-            check(&value).map_err(|reason| {
+/// A plugin with the grants of one binding.
+#[derive(Clone)]
+pub(crate) struct Bound {
+    pub(crate) plugin: Plugin,
+    pub(crate) binding: Arc<Binding>,
+}
+
+impl Bound {
+    /// Calls `function` in a fresh instance. `accept` gets its result, and the last request that was denied to it.
+    pub(crate) async fn call<R: Returned, T>(
+        &self,
+        function: &'static str,
+        http: Http,
+        arguments: impl Arguments,
+        accept: impl FnOnce(R, Option<&str>) -> Result<T, Rejection>,
+    ) -> Result<T, CallError> {
+        let (inner, at) = (&self.plugin.inner, self.site(function));
+        let run: Run<R> =
+            Box::new(move |exports, store| Box::pin(exports.call(store, function, arguments)));
+        let returned = admitted(inner, &self.binding, &at, http, run).await;
+        let result = returned.and_then(|(value, denial)| {
+            accept(value, denial.as_deref()).map_err(|rejection| {
                 let at = at.clone();
-                CallError::Answer { at, reason }.with_denial(denial.as_deref())
-            })?;
-            Ok(value)
+                let error = match rejection {
+                    Rejection::Provider(error) => CallError::Provider { at, error },
+                    Rejection::Policy(error) => CallError::Policy { at, error },
+                    Rejection::Answer(reason) => CallError::Answer {
+                        at,
+                        reason: quoted(&reason),
+                    },
+                };
+                error.with_denial(denial.as_deref())
+            })
         });
-    settle(inner, &at, result.as_ref().err());
-    result
+        settle(inner, &at, result.as_ref().err());
+        result
+    }
+
+    pub(crate) fn site(&self, function: &'static str) -> CallSite {
+        CallSite {
+            plugin: self.plugin.manifest().name.clone(),
+            binding: self.binding.grants.binding.clone(),
+            function,
+        }
+    }
 }
 
 /// Checks everything that needs no instance, waits for a slot, and runs the call on the sandbox's
@@ -174,30 +197,39 @@ async fn instance<T>(
         Http::Allowed => Budget::new(limits),
         Http::Refused => Budget::none(),
     };
-    let log = CallLog::new(at.clone(), limits);
+    let log = CallLog::new(at.clone(), limits, inner.sandbox.journal.clone());
     let mut store = Store::new(
         inner.sandbox.engine(),
         State::new(binding, budget, log, limits),
     );
     store.limiter(|state| &mut state.meter);
-    store.call_hook(|mut store, hook| store.data_mut().meter.hook(hook));
+    let host_call_bytes = limits.sent_bytes.saturating_add(HOST_CALL_OVERHEAD);
+    let result_bytes = inner.sandbox.options.result_bytes;
+    store.call_hook(move |mut store, hook| {
+        // One limit applies to all that is copied out of a plugin. What comes next is an argument, or the result.
+        store.set_hostcall_fuel(match hook {
+            CallHook::ReturningFromWasm => result_bytes,
+            _ => host_call_bytes,
+        });
+        store.data_mut().meter.hook(hook)
+    });
     store.set_epoch_deadline(1);
-    store.epoch_deadline_callback(|mut store| store.data_mut().meter.tick());
-    store.set_hostcall_fuel(limits.sent_bytes.saturating_add(HOST_CALL_OVERHEAD));
+    store.epoch_deadline_callback(|_| Ok(UpdateDeadline::Yield(1)));
 
     let deadline = Duration::from_millis(limits.deadline_ms);
-    let started = Instant::now();
-    let called = tokio::time::timeout(deadline, run(&mut store)).await;
+    let compute = Duration::from_millis(limits.compute_ms);
+    let (started, mut computed) = (Instant::now(), Duration::ZERO);
+    let running = metered(run(&inner.exports, &mut store), compute, &mut computed);
+    let called = tokio::time::timeout(deadline, running).await;
     let metrics = &inner.sandbox.metrics;
     metrics.duration(&at.plugin, at.function, started.elapsed().as_secs_f64());
-    metrics.computed(&at.plugin, at.function, store.data().meter.computed);
+    metrics.computed(&at.plugin, at.function, computed);
 
     let denial = store.data().denial();
     let error = match called {
-        Ok(Ok(Ok(value))) => return Ok((value, denial)),
-        Ok(Ok(Err(OwnError::Provider(error)))) => CallError::Provider { at, error },
-        Ok(Ok(Err(OwnError::Policy(error)))) => CallError::Policy { at, error },
-        Ok(Err(error)) => ended(inner, at, store.data(), &error),
+        Ok(Some(Ok(value))) => return Ok((value, denial)),
+        Ok(Some(Err(error))) => ended(inner, at, store.data(), &error),
+        Ok(None) => CallError::Compute { at, limit: compute },
         Err(_) => CallError::Deadline {
             at,
             limit: deadline,
@@ -210,12 +242,6 @@ async fn instance<T>(
 fn ended(inner: &Inner, at: CallSite, state: &State, error: &wasmtime::Error) -> CallError {
     let limits = &inner.limits;
     match state.meter.ended {
-        Some(Ended::Compute) => {
-            return CallError::Compute {
-                at,
-                limit: Duration::from_millis(limits.compute_ms),
-            };
-        }
         Some(Ended::Memory) => {
             return CallError::Memory {
                 at,
@@ -235,6 +261,18 @@ fn ended(inner: &Inner, at: CallSite, state: &State, error: &wasmtime::Error) ->
             at,
             limit: limits.stack_bytes,
         };
+    }
+    // The engine has no public type for this error. It has a backtrace if the plugin's code was still running.
+    if error
+        .root_cause()
+        .to_string()
+        .contains("fuel allocated for hostcalls")
+    {
+        let (limit, option) = match error.is::<wasmtime::WasmBacktrace>() {
+            true => (limits.sent_bytes, "sent_bytes"),
+            false => (inner.sandbox.options.result_bytes, "result_bytes"),
+        };
+        return CallError::TooLarge { at, limit, option };
     }
     tracing::debug!(
         plugin = at.plugin,
@@ -270,7 +308,8 @@ fn settle(inner: &Inner, at: &CallSite, error: Option<&CallError>) {
     match error {
         Some(error) if error.counts_against_plugin() => {
             tracing::warn!(plugin = at.plugin, binding = at.binding, %error, "plugin call ended");
-            let text = shortened(&error.to_string(), LONGEST_FAILURE);
+            let text = quoted(&error.to_string());
+            inner.sandbox.journal.add(at, "error", &text);
             inner.failures.add(at, text.clone());
             let open = inner.breakers.failed(at, Instant::now(), text);
             metrics.breaker(at, open);

@@ -1,123 +1,91 @@
-//! DNS provider plugins: one call for each function of `portolan:dns/provider`.
+//! DNS provider plugins: the functions of `portolan:dns/provider`.
+//!
+//! The types are generated from `wit/dns-0.2.0/provider.wit`, which explains their fields.
 
-mod convert;
-mod types;
+mod check;
+mod pending;
+mod results;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{sync::Arc, time::Duration};
 
-use wasmtime::Store;
-
-pub use self::types::{
-    Capabilities, Change, Features, Line, Outcome, RecordKey, RecordPage, RecordSet, RecordValue,
-    Zone, ZonePage,
+pub use self::results::Outcome;
+use self::results::{Answer, Answers, Each, each};
+pub use crate::wit::exports::portolan::dns::provider::{
+    Caps, Change, DnsLine, Features, RecordKey, RecordPage, RecordSet, RecordValue, Zone, ZonePage,
 };
 use crate::{
-    CallError, Grants, Plugin, ProviderError,
-    binding::Binding,
-    call::{self, Http, OwnError, Running},
-    plugin::World,
-    state::State,
-    wit::{DnsProvider, exports::portolan::dns::provider as wit},
+    CallError, Grants, Plugin,
+    call::{
+        Bound,
+        Http::{Allowed, Refused},
+        Rejection,
+    },
+    kind::Version,
+    legacy,
+    wit::exports::portolan::dns::provider::ZoneRef,
+    zone_handles,
 };
 
-/// One function of the interface, called on an instance.
-type Run<T> = Box<
-    dyn for<'a> FnOnce(
-            &'a DnsProvider,
-            &'a mut Store<State>,
-        ) -> Running<'a, Result<T, ProviderError>>
-        + Send,
->;
-
-/// A DNS provider plugin bound to an account. Every method is one call in a fresh instance.
+/// A DNS provider plugin bound to an account. Every call has a fresh instance.
 ///
 /// It keeps the version of the plugin that it was created from. Watch
 /// [`Plugins::changes`](crate::Plugins::changes) and create a new one when the plugin changes.
 #[derive(Clone)]
-pub struct DnsPlugin {
-    plugin: Plugin,
-    binding: Arc<Binding>,
-}
+pub struct DnsPlugin(Bound);
 
 impl Plugin {
     /// This plugin as the DNS provider of one binding. Keep the result while the binding stays the
-    /// same, because it keeps its HTTP connections open.
+    /// same, because it has its connections, its tokens and its cache.
     pub fn dns(&self, grants: Arc<Grants>) -> DnsPlugin {
         let fits = self.check(&grants);
-        DnsPlugin {
+        DnsPlugin(Bound {
             plugin: self.clone(),
             binding: self.bind(grants, fits),
-        }
+        })
     }
 }
 
 impl DnsPlugin {
-    /// What this provider supports.
-    pub async fn describe(&self) -> Result<Capabilities, CallError> {
-        let run: Run<_> = Box::new(|guest, store| {
-            Box::pin(async move {
-                Ok(Ok(guest
-                    .portolan_dns_provider()
-                    .call_describe(store)
-                    .await?
-                    .into()))
+    /// Checks the binding's settings, and returns what the provider supports with them.
+    pub async fn describe(&self) -> Result<Caps, CallError> {
+        if !self.is_legacy() {
+            return self
+                .0
+                .call("describe", Refused, (), |caps: Answer<Caps>, _| Ok(caps?))
+                .await;
+        }
+        let settings = (self.0.binding.settings.clone(),);
+        self.0
+            .call("validate", Refused, settings, |valid: Answer<()>, _| {
+                Ok(valid?)
             })
-        });
-        self.call("describe", Http::Refused, run, |_| Ok(())).await
-    }
-
-    /// Checks the binding's settings: against the manifest's schema, then with the plugin itself.
-    pub async fn validate(&self) -> Result<(), CallError> {
-        let settings = self.binding.settings.clone();
-        let run: Run<_> = Box::new(move |guest, store| {
-            Box::pin(async move {
-                Ok(guest
-                    .portolan_dns_provider()
-                    .call_validate(store, &settings)
-                    .await?
-                    .map_err(Into::into))
+            .await?;
+        self.0
+            .call("describe", Refused, (), |caps: legacy::Caps, _| {
+                Ok(caps.into())
             })
-        });
-        self.call("validate", Http::Refused, run, |()| Ok(())).await
+            .await
     }
 
     /// One page of the account's zones.
     pub async fn zones(&self, cursor: Option<&str>) -> Result<ZonePage, CallError> {
-        let cursor = cursor.map(str::to_owned);
-        let given = cursor.clone();
-        let run: Run<ZonePage> = Box::new(move |guest, store| {
-            Box::pin(async move {
-                let answer = guest
-                    .portolan_dns_provider()
-                    .call_zones(store, cursor.as_deref())
-                    .await?;
-                Ok(answer.map(Into::into).map_err(Into::into))
-            })
-        });
-        self.call("zones", Http::Allowed, run, |page| {
-            advances(&given, &page.next)
-        })
-        .await
+        let accept = checked(|page: &ZonePage| check::advances(cursor, page.next.as_deref()));
+        self.0
+            .call("zones", Allowed, (cursor.map(str::to_owned),), accept)
+            .await
     }
 
     /// The lines that records of this zone can use.
-    pub async fn lines(&self, zone: &str) -> Result<Vec<Line>, CallError> {
-        let zone = zone.to_owned();
-        let run: Run<Vec<Line>> = Box::new(move |guest, store| {
-            Box::pin(async move {
-                let answer = guest
-                    .portolan_dns_provider()
-                    .call_lines(store, &zone)
-                    .await?;
-                Ok(answer.map(convert::all).map_err(Into::into))
-            })
-        });
-        self.call("lines", Http::Allowed, run, |lines| {
-            distinct(lines.iter().map(|line| &line.code), |code| {
-                format!("line `{code}`")
-            })
-        })
-        .await
+    pub async fn lines(&self, zone: &str) -> Result<Vec<DnsLine>, CallError> {
+        let accept = checked(|lines: &Vec<_>| check::lines(lines));
+        if self.is_legacy() {
+            return self
+                .0
+                .call("lines", Allowed, (zone.to_owned(),), accept)
+                .await;
+        }
+        self.in_zone(zone, |zone| self.0.call("lines", Allowed, (zone,), accept))
+            .await
     }
 
     /// One page of the record sets of the zone, or of one name.
@@ -127,33 +95,20 @@ impl DnsPlugin {
         name: Option<&str>,
         cursor: Option<&str>,
     ) -> Result<RecordPage, CallError> {
-        let zone = zone.to_owned();
-        let name = name.map(str::to_owned);
-        let cursor = cursor.map(str::to_owned);
-        let asked = (name.clone(), cursor.clone());
-        let run: Run<RecordPage> = Box::new(move |guest, store| {
-            Box::pin(async move {
-                let answer = guest
-                    .portolan_dns_provider()
-                    .call_read(store, &zone, name.as_deref(), cursor.as_deref())
-                    .await?;
-                Ok(answer.map(Into::into).map_err(Into::into))
-            })
-        });
-        self.call("read", Http::Allowed, run, |page| {
-            let (name, cursor) = &asked;
-            advances(cursor, &page.next)?;
-            for RecordSet { key, .. } in &page.sets {
-                if name.as_ref().is_some_and(|name| *name != key.name) {
-                    return Err(format!(
-                        "it was asked for one name and also returned `{}`",
-                        key.name
-                    ));
-                }
-            }
-            distinct(page.sets.iter().map(|set| &set.key), |key| {
-                format!("record set {key}")
-            })
+        let accept = checked(|page: &RecordPage| check::page(page, name, cursor));
+        let (name, cursor) = (name.map(str::to_owned), cursor.map(str::to_owned));
+        if self.is_legacy() {
+            let arguments = (zone.to_owned(), name, cursor);
+            let read = self.0.call(
+                "read",
+                Allowed,
+                arguments,
+                |page: Answer<legacy::RecordPage>, denial| accept(page.map(Into::into), denial),
+            );
+            return read.await;
+        }
+        self.in_zone(zone, |zone| {
+            self.0.call("read", Allowed, (zone, name, cursor), accept)
         })
         .await
     }
@@ -164,119 +119,89 @@ impl DnsPlugin {
         &self,
         zone: &str,
         wanted: &[RecordSet],
-    ) -> Result<Vec<Result<RecordSet, ProviderError>>, CallError> {
-        let zone = zone.to_owned();
-        let sets: Vec<wit::RecordSet> = convert::all(wanted.to_vec());
-        let run: Run<Vec<Result<RecordSet, ProviderError>>> = Box::new(move |guest, store| {
-            Box::pin(async move {
-                let answer = guest
-                    .portolan_dns_provider()
-                    .call_normalize(&mut *store, &zone, &sets)
-                    .await?;
-                let denial = store.data().denial();
-                let each = |results| convert::each(results, denial.as_deref());
-                Ok(answer.map(each).map_err(Into::into))
-            })
-        });
-        self.call("normalize", Http::Allowed, run, |answers| {
-            as_many(wanted.len(), answers.len())?;
-            for (wanted, answer) in wanted.iter().zip(answers) {
-                if let Ok(set) = answer
-                    && set.key != wanted.key
-                {
-                    return Err(format!("record set {} became {}", wanted.key, set.key));
-                }
-            }
-            Ok(())
+    ) -> Result<Each<RecordSet>, CallError> {
+        let accept = |answer, denial: Option<&str>| {
+            let answers = each(answer, wanted.len(), denial)?;
+            check::same_keys(wanted, &answers)?;
+            Ok(answers)
+        };
+        let sets = wanted.to_vec();
+        if self.is_legacy() {
+            return self
+                .0
+                .call("normalize", Allowed, (zone.to_owned(), sets), accept)
+                .await;
+        }
+        self.in_zone(zone, |zone| {
+            self.0.call("normalize", Allowed, (zone, sets), accept)
         })
         .await
     }
 
-    /// Makes changes and returns one result per change, in order. If the call as a whole fails, see
-    /// [`CallError::may_have_acted`].
-    pub async fn apply(
+    /// Makes changes, waits for those that are pending, and returns one result per change, in order.
+    /// If it fails as a whole, see [`CallError::may_have_acted`].
+    pub async fn apply(&self, zone: &str, changes: &[Change]) -> Result<Each<Outcome>, CallError> {
+        let (count, changes) = (changes.len(), changes.to_vec());
+        if self.is_legacy() {
+            return self
+                .0
+                .call(
+                    "apply",
+                    Allowed,
+                    (zone.to_owned(), changes),
+                    one_each(count),
+                )
+                .await;
+        }
+        let begun = self.in_zone(zone, |zone| {
+            self.0
+                .call("apply", Allowed, (zone, changes), one_each(count))
+        });
+        let poll = |jobs: Vec<String>| {
+            let accept = one_each(jobs.len());
+            self.in_zone(zone, |zone| {
+                self.0.call("poll", Allowed, (zone, jobs), accept)
+            })
+        };
+        let patience = Duration::from_millis(self.0.plugin.inner.sandbox.options.pending_ms);
+        let results = pending::settled(begun.await?, patience, poll).await;
+        for error in results.iter().filter_map(|result| result.as_ref().err()) {
+            self.0.binding.zones.failed(zone, error);
+        }
+        Ok(results)
+    }
+
+    fn is_legacy(&self) -> bool {
+        self.0.plugin.version() == Version::Legacy
+    }
+
+    async fn in_zone<T, F: Future<Output = Result<T, CallError>>>(
         &self,
         zone: &str,
-        changes: &[Change],
-    ) -> Result<Vec<Result<Outcome, ProviderError>>, CallError> {
-        let zone = zone.to_owned();
-        let count = changes.len();
-        let changes: Vec<wit::Change> = convert::all(changes.to_vec());
-        let run: Run<Vec<Result<Outcome, ProviderError>>> = Box::new(move |guest, store| {
-            Box::pin(async move {
-                let answer = guest
-                    .portolan_dns_provider()
-                    .call_apply(&mut *store, &zone, &changes)
-                    .await?;
-                let denial = store.data().denial();
-                let each = |results| convert::each(results, denial.as_deref());
-                Ok(answer.map(each).map_err(Into::into))
-            })
-        });
-        self.call("apply", Http::Allowed, run, |answers| {
-            as_many(count, answers.len())
-        })
-        .await
-    }
-
-    /// The plugin behind this.
-    pub fn plugin(&self) -> &Plugin {
-        &self.plugin
-    }
-
-    /// The operator's grants.
-    pub fn grants(&self) -> &Grants {
-        &self.binding.grants
-    }
-
-    async fn call<T: Send + 'static>(
-        &self,
-        function: &'static str,
-        http: Http,
-        run: Run<T>,
-        check: impl FnOnce(&T) -> Result<(), String>,
+        call: impl FnOnce(ZoneRef) -> F,
     ) -> Result<T, CallError> {
-        let plugin = self.plugin.clone();
-        let run: call::Run<T> = Box::new(move |store| {
-            Box::pin(async move {
-                let World::DnsProvider(pre) = plugin.world() else {
-                    // A policy does not fit the binding, and `Plugin::records` is for the other world.
-                    return Err(wasmtime::Error::msg("it does not export `provider`"));
-                };
-                let guest = pre.instantiate_async(&mut *store).await?;
-                Ok(run(&guest, store).await?.map_err(OwnError::Provider))
-            })
-        });
-        call::call(&self.plugin, &self.binding, function, http, run, check).await
+        let accept = checked(|handle: &String| zone_handles::check(handle));
+        let find = self
+            .0
+            .call("find-zone", Allowed, (zone.to_owned(),), accept);
+        self.0.binding.zones.with(zone, find, call).await
     }
 }
 
-/// Rejects a page that names itself as the next one, which would be read forever.
-fn advances(cursor: &Option<String>, next: &Option<String>) -> Result<(), String> {
-    match next {
-        Some(next) if cursor.as_ref() == Some(next) => {
-            Err(format!("the page `{next}` names itself as the next one"))
-        }
-        _ => Ok(()),
+/// Accepts a value that passes this check.
+fn checked<T>(
+    check: impl FnOnce(&T) -> Result<(), String>,
+) -> impl FnOnce(Answer<T>, Option<&str>) -> Result<T, Rejection> {
+    |answer, _denial| {
+        let value = answer?;
+        check(&value)?;
+        Ok(value)
     }
 }
 
-fn as_many(asked: usize, answered: usize) -> Result<(), String> {
-    if asked == answered {
-        return Ok(());
-    }
-    Err(format!("{answered} results for {asked} items"))
-}
-
-fn distinct<'a, T: Ord + 'a>(
-    items: impl Iterator<Item = &'a T>,
-    name: impl Fn(&T) -> String,
-) -> Result<(), String> {
-    let mut seen = BTreeSet::new();
-    for item in items {
-        if !seen.insert(item) {
-            return Err(format!("{} appears twice", name(item)));
-        }
-    }
-    Ok(())
+/// Accepts one result for each of `count` items.
+fn one_each<T>(
+    count: usize,
+) -> impl FnOnce(Answers<T>, Option<&str>) -> Result<Each<T>, Rejection> {
+    move |answer, denial| each(answer, count, denial)
 }

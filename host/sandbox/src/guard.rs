@@ -10,50 +10,49 @@ mod budget;
 mod client;
 mod denial;
 mod dns;
-mod headers;
-mod hmac;
+mod fill;
 mod message;
 mod rate;
 mod redirect;
 mod resolve;
-mod secrets;
+mod tape;
 mod target;
 
 use std::{
-    collections::BTreeSet,
     error::Error as _,
     sync::{Arc, OnceLock},
     time::Instant,
 };
 
-use http::{HeaderMap, HeaderValue};
-use secrecy::{ExposeSecret, SecretString};
-use zeroize::Zeroizing;
+use http::{HeaderMap, StatusCode, header::CONTENT_ENCODING};
+use portolan_credentials::{CredentialError, Credentials};
 
-pub use self::resolve::Lookup;
+#[cfg(feature = "fuzzing")]
+pub use self::target::admitted_url;
 pub(crate) use self::{
     budget::Budget,
     client::ClientSetup,
     dns::{Connection, DnsError, DnsRequest, TsigKey},
-    hmac::{Algorithm, MAX_STEPS},
-    message::{HttpError, Request, Response, SignError},
+    message::{HttpError, Request, Response},
     resolve::SystemLookup,
 };
 use self::{
     message::Leg,
     rate::{Quotas, UsedUp},
     resolve::NotPublic,
-    secrets::Mask,
-    target::{exact_url, origin},
+    target::origin,
+};
+pub use self::{
+    resolve::Lookup,
+    tape::{Exchange, Tape},
 };
 use crate::{Grants, Manifest, metrics::Metrics};
 
 /// The guard of one binding.
 pub(crate) struct Guard {
     plugin: String,
-    declared: BTreeSet<String>,
     grants: Arc<Grants>,
-    mask: Mask,
+    pub(crate) credentials: Credentials,
     quotas: Quotas,
     setup: Arc<ClientSetup>,
     client: OnceLock<Result<reqwest::Client, String>>,
@@ -69,12 +68,7 @@ impl Guard {
     ) -> Self {
         Self {
             plugin: manifest.name.clone(),
-            declared: manifest
-                .credentials
-                .iter()
-                .map(|ask| ask.name.clone())
-                .collect(),
-            mask: Mask::new(grants.credentials.values()),
+            credentials: Credentials::new(manifest.credentials.clone(), grants.credentials.clone()),
             quotas: Quotas::new(&manifest.rates, grants.requests_per_second),
             grants,
             setup,
@@ -89,7 +83,9 @@ impl Guard {
         budget: &Budget,
         request: Request,
     ) -> Result<Response, HttpError> {
-        let result = self.follow(budget, request).await;
+        let result = self.answer(budget, &request).await;
+        // The target of a redirect may have a credential in it.
+        let result = result.map_err(|error| error.map(|text| self.credentials.mask().text(text)));
         self.metrics.http(
             &self.plugin,
             result.as_ref().map_or_else(HttpError::kind, |_| "ok"),
@@ -100,38 +96,50 @@ impl Guard {
         result
     }
 
-    async fn follow(&self, budget: &Budget, request: Request) -> Result<Response, HttpError> {
+    async fn answer(&self, budget: &Budget, request: &Request) -> Result<Response, HttpError> {
         budget.check()?;
-        let url = exact_url(&request.url)?;
-        self.check(&url, None)?;
-        let headers = self.headers(request.headers)?;
-        let mut leg = Leg {
-            method: request.method,
-            url,
-            headers,
-            body: request.body,
+        let leg = self.fill(request)?;
+        let tape = self.setup.tape.get();
+        let response = match tape.and_then(|tape| tape.play(request)) {
+            Some(recorded) => budget.request(leg.size()).and(recorded)?,
+            None => self.follow(budget, leg).await?,
         };
+        if response.status == StatusCode::UNAUTHORIZED {
+            for token in request.credentials() {
+                self.credentials.forget(token, Instant::now());
+            }
+        }
+        let response = self.masked(response);
+        if let Some(tape) = tape {
+            tape.record(request, &response);
+        }
+        Ok(response)
+    }
+
+    async fn follow(&self, budget: &Budget, mut leg: Leg) -> Result<Response, HttpError> {
         for _ in 0..=self.setup.redirects {
             budget.request(leg.size())?;
             self.turn(budget, &origin(&leg.url)).await?;
             let limit = self.setup.request;
-            let response = tokio::time::timeout(limit, self.exchange(&leg, budget))
+            let mut response = tokio::time::timeout(limit, self.exchange(&leg, budget))
                 .await
                 .map_err(|_| {
                     HttpError::Interrupted(format!(
                         "{}: no whole response within {limit:?}",
-                        leg.url
+                        leg.target()
                     ))
                 })??;
-            match response.redirection() {
-                None => return Ok(self.masked(response)),
-                Some(location) => leg = self.redirected(leg, response.status, &location)?,
-            }
+            let Some(location) = response.redirection() else {
+                return Ok(response);
+            };
+            // A login may answer with a cookie and a redirect.
+            self.take_tokens(&mut response);
+            leg = self.redirected(leg, response.status, &location)?;
         }
         let redirects = self.setup.redirects;
         Err(HttpError::Limit(format!(
             "more than {redirects} redirects, the last to {}",
-            leg.url
+            leg.target()
         )))
     }
 
@@ -179,6 +187,14 @@ impl Guard {
             .map_err(|error| self.failed(leg, &error))?;
         let status = response.status();
         let headers = std::mem::take(response.headers_mut());
+        let mut encodings = headers.get_all(CONTENT_ENCODING).iter();
+        if encodings.any(|it| is_compression(it.as_bytes())) {
+            return Err(HttpError::Interrupted(format!(
+                "{}: the response is compressed, although the request did not accept that; credentials \
+                 in it could not be masked",
+                leg.target()
+            )));
+        }
         budget.receive(
             headers
                 .iter()
@@ -193,9 +209,12 @@ impl Guard {
                     body.extend_from_slice(&chunk);
                 }
                 Ok(None) => {
+                    let headers = headers
+                        .iter()
+                        .map(|(name, value)| (name.to_string(), value.as_bytes().into()));
                     return Ok(Response {
                         status,
-                        headers,
+                        headers: headers.collect(),
                         body,
                     });
                 }
@@ -227,58 +246,49 @@ impl Guard {
         }
     }
 
-    fn masked(&self, mut response: Response) -> Response {
-        response.body = self.mask.apply(response.body);
-        for value in response.headers.values_mut() {
-            if let Ok(masked) = HeaderValue::from_bytes(&self.mask.apply(value.as_bytes().to_vec()))
-            {
-                *value = masked;
-            }
-        }
-        response
+    fn take_tokens(&self, response: &mut Response) {
+        let Response { headers, body, .. } = response;
+        self.credentials.take_tokens(headers, body, Instant::now());
     }
 
-    /// Computes an HMAC chain that starts with a credential.
+    fn masked(&self, mut response: Response) -> Response {
+        self.take_tokens(&mut response);
+        let mask = self.credentials.mask();
+        let body = mask.apply(response.body);
+        let header = |(name, value): (String, _)| match name.as_str() {
+            // The response to HEAD has the length of a body that is not there.
+            "content-length" if !body.is_empty() => (name, body.len().to_string().into()),
+            _ => (mask.text(&name), mask.apply(value)),
+        };
+        let headers = response.headers.into_iter().map(header).collect();
+        Response {
+            headers,
+            body,
+            ..response
+        }
+    }
+
+    /// Computes an HMAC, a hash or a signature with credentials, within the budget.
     pub(crate) fn sign(
         &self,
         budget: &Budget,
-        credential: &str,
-        algorithm: Algorithm,
-        prefix: &str,
-        suffix: &str,
-        steps: &[Vec<u8>],
-    ) -> Result<Vec<u8>, SignError> {
-        if steps.is_empty() || steps.len() > MAX_STEPS {
-            let text = format!(
-                "an HMAC chain has 1 to {MAX_STEPS} steps, not {}",
-                steps.len()
-            );
-            return Err(SignError::Invalid(text));
+        compute: impl FnOnce(&Credentials) -> Result<Vec<u8>, CredentialError>,
+    ) -> Result<Vec<u8>, HttpError> {
+        budget.signature()?;
+        let signed = compute(&self.credentials).map_err(|error| self.explain(&error));
+        match (&signed, self.setup.tape.get()) {
+            (Err(HttpError::Denied(reason)), _) => self.denied(budget, "credential", reason),
+            (Ok(signature), Some(tape)) => tape.signed(signature),
+            _ => {}
         }
-        let secret: &SecretString =
-            secrets::find(credential, &self.declared, &self.grants.credentials)
-                .map_err(|error| self.explain(error))
-                .inspect_err(|error| {
-                    if let SignError::Denied(reason) = error {
-                        self.denied(budget, "credential", reason);
-                    }
-                })?;
-        let mut key = Zeroizing::new(Vec::with_capacity(
-            prefix.len() + secret.expose_secret().len() + suffix.len(),
-        ));
-        for part in [prefix, secret.expose_secret(), suffix] {
-            key.extend_from_slice(part.as_bytes());
-        }
-        Ok(hmac::chain(algorithm, key, steps))
+        signed
     }
+}
 
-    /// The names of the declared credentials that the binding has.
-    pub(crate) fn credentials(&self) -> Vec<String> {
-        let held = &self.grants.credentials;
-        self.declared
-            .iter()
-            .filter(|name| held.contains_key(*name))
-            .cloned()
-            .collect()
-    }
+/// Some servers name their character set as the content's encoding.
+fn is_compression(encoding: &[u8]) -> bool {
+    !matches!(
+        &*encoding.to_ascii_lowercase(),
+        b"" | b"identity" | b"none" | b"utf-8"
+    )
 }

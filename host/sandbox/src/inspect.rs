@@ -7,8 +7,6 @@ use crate::{LoadError, Manifest, PluginKind, kind::Export, manifest, schema::Sch
 
 /// What is known of a component that passed the checks and may be compiled.
 pub struct Inspected {
-    /// What it is for.
-    pub kind: PluginKind,
     pub(crate) export: Export,
     /// What it says of itself.
     pub manifest: Manifest,
@@ -22,10 +20,29 @@ pub struct Inspected {
     pub size: usize,
 }
 
+impl Inspected {
+    /// What it is for.
+    pub fn kind(&self) -> PluginKind {
+        self.export.kind()
+    }
+
+    /// The interface through which it is called.
+    pub fn export(&self) -> String {
+        self.export.interface()
+    }
+}
+
 /// Everything that a plugin may import, as linked in [`crate::sandbox`]. [`PluginKind`] restricts
 /// this for some kinds. The standard library of wasm32-wasip2 imports much of WASI, but it finds no
 /// files, environment or network there.
 const OFFERED: &[&str] = &[
+    "portolan:plugin/cache@0.2.0",
+    "portolan:plugin/clock@0.2.0",
+    "portolan:plugin/credentials@0.2.0",
+    "portolan:plugin/dns-message@0.2.0",
+    "portolan:plugin/http@0.2.0",
+    "portolan:plugin/log@0.2.0",
+    "portolan:plugin/settings@0.2.0",
     "portolan:plugin/clock@0.1.0",
     "portolan:plugin/credentials@0.1.0",
     "portolan:plugin/dns-message@0.1.0",
@@ -118,10 +135,9 @@ pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
             nearest,
         });
     }
-    let exported: Vec<Export> = Export::ALL
-        .into_iter()
+    let exported: Vec<Export> = Export::all()
         .filter(|known| {
-            let is_its = |export: &String| compatible(export, known.interface());
+            let is_its = |export: &String| compatible(export, &known.interface());
             exports.iter().any(is_its)
         })
         .collect();
@@ -145,7 +161,7 @@ pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
     };
     let meant = exported
         .iter()
-        .find(|export| compatible(&manifest.world, export.world()));
+        .find(|export| compatible(&manifest.world, &export.world()));
     let Some(&export) = meant else {
         let (world, exported) = (&manifest.world, first.world());
         return Err(LoadError::Manifest(format!(
@@ -164,7 +180,6 @@ pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
         }
     }
     Ok(Inspected {
-        kind,
         export,
         schema: Schema::compile(&manifest.settings)?,
         manifest,
@@ -212,22 +227,8 @@ fn nearest(import: &str) -> &'static str {
     OFFERED
         .iter()
         .copied()
-        .min_by_key(|offered| edit_distance(import, offered))
+        .min_by_key(|offered| strsim::levenshtein(import, offered))
         .unwrap_or_default()
-}
-
-/// The Levenshtein distance, in bytes.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, a) in a.bytes().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], i + 1);
-        for (j, b) in b.bytes().enumerate() {
-            let substituted = diagonal + usize::from(a != b);
-            diagonal = row[j + 1];
-            row[j + 1] = substituted.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]
@@ -237,11 +238,11 @@ mod tests {
     #[test]
     fn versions_are_compared_as_semver_does() {
         for (name, offered) in [
-            ("portolan:plugin/http@0.1.0", true),
+            ("portolan:plugin/http@0.2.0", true),
             ("portolan:plugin/http@0.1.7", true),
-            ("portolan:plugin/http@0.2.0", false),
+            ("portolan:plugin/http@0.3.0", false),
             ("portolan:plugin/http", false),
-            ("portolan:plugin/files@0.1.0", false),
+            ("portolan:plugin/files@0.2.0", false),
             ("wasi:io/poll@0.2.9", true),
             ("wasi:io/poll@0.3.0", false),
             ("wasi:io/poll@0.2.0-rc-1", false),
@@ -254,10 +255,9 @@ mod tests {
     #[test]
     fn the_nearest_name_is_suggested() {
         assert_eq!(
-            nearest("portolan:plugin/htpp@0.1.0"),
-            "portolan:plugin/http@0.1.0"
+            nearest("portolan:plugin/htpp@0.2.0"),
+            "portolan:plugin/http@0.2.0"
         );
         assert_eq!(nearest("wasi:http/types@0.3.0"), "wasi:http/types@0.2.0");
-        assert_eq!(edit_distance("kitten", "sitting"), 3);
     }
 }

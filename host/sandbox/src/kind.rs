@@ -15,41 +15,81 @@ pub enum PluginKind {
     MigrationPolicy,
 }
 
-/// The interface that a plugin exports.
+/// A version of the interfaces in `wit/`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Export {
+pub(crate) enum Version {
+    Current,
+    Legacy,
+}
+
+/// The interface that a plugin exports, in any version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Interface {
     Provider,
     Records,
     Policy,
 }
 
+/// The interface that a plugin exports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Export(pub(crate) Interface, pub(crate) Version);
+
 impl Export {
-    /// All of them.
-    pub(crate) const ALL: [Self; 3] = [Self::Provider, Self::Records, Self::Policy];
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        let interfaces = [Interface::Provider, Interface::Records, Interface::Policy];
+        interfaces
+            .into_iter()
+            .flat_map(|it| [Self(it, Version::Current), Self(it, Version::Legacy)])
+    }
 
     /// Its name in a component.
-    pub(crate) fn interface(self) -> &'static str {
-        match self {
-            Self::Provider => "portolan:dns/provider@0.1.0",
-            Self::Records => "portolan:records/records@0.1.0",
-            Self::Policy => "portolan:migration/policy@0.1.0",
-        }
+    pub(crate) fn interface(self) -> String {
+        self.versioned(match self.0 {
+            Interface::Provider => "dns/provider",
+            Interface::Records => "records/records",
+            Interface::Policy => "migration/policy",
+        })
     }
 
     /// The world of components that export it.
-    pub(crate) fn world(self) -> &'static str {
-        match self {
-            Self::Provider => "portolan:dns/dns-provider@0.1.0",
-            Self::Records => "portolan:records/records-provider@0.1.0",
-            Self::Policy => "portolan:migration/migration-policy@0.1.0",
+    pub(crate) fn world(self) -> String {
+        self.versioned(match self.0 {
+            Interface::Provider => "dns/dns-provider",
+            Interface::Records => "records/records-provider",
+            Interface::Policy => "migration/migration-policy",
+        })
+    }
+
+    fn versioned(self, name: &str) -> String {
+        match self.1 {
+            Version::Current => format!("portolan:{name}@0.2.0"),
+            Version::Legacy => format!("portolan:{name}@0.1.0"),
         }
+    }
+
+    /// The names of its functions.
+    pub(crate) fn functions(self) -> impl Iterator<Item = &'static str> {
+        let common = match self.0 {
+            Interface::Provider => "describe zones lines read normalize apply",
+            Interface::Records => {
+                "describe list-zones list-records add-record update-record delete-record"
+            }
+            Interface::Policy => "describe validate propose",
+        };
+        let own = match self {
+            Self(Interface::Provider, Version::Current) => "find-zone poll",
+            Self(Interface::Provider, Version::Legacy) => "validate",
+            Self(Interface::Records, Version::Current) => "find-zone check-records",
+            _ => "",
+        };
+        common.split_whitespace().chain(own.split_whitespace())
     }
 
     /// The kind of plugins that export it.
     pub(crate) fn kind(self) -> PluginKind {
-        match self {
-            Self::Provider | Self::Records => PluginKind::DnsProvider,
-            Self::Policy => PluginKind::MigrationPolicy,
+        match self.0 {
+            Interface::Provider | Interface::Records => PluginKind::DnsProvider,
+            Interface::Policy => PluginKind::MigrationPolicy,
         }
     }
 }
@@ -108,7 +148,7 @@ mod tests {
     fn a_policy_gets_its_log_and_nothing_that_varies() {
         let policy = PluginKind::MigrationPolicy;
         for (import, expected) in [
-            ("portolan:plugin/log@0.1.0", None),
+            ("portolan:plugin/log@0.2.0", None),
             ("wasi:cli/environment@0.2.6", None),
             ("wasi:io/streams@0.2.6", None),
             (
@@ -116,7 +156,7 @@ mod tests {
                 Some("take the time from the snapshot"),
             ),
             (
-                "portolan:plugin/clock@0.1.0",
+                "portolan:plugin/clock@0.2.0",
                 Some("take the time from the snapshot"),
             ),
             (
@@ -128,11 +168,11 @@ mod tests {
                 Some("depends on nothing but the snapshot"),
             ),
             (
-                "portolan:plugin/http@0.1.0",
+                "portolan:plugin/http@0.2.0",
                 Some("depends on nothing but the snapshot"),
             ),
             (
-                "portolan:plugin/credentials@0.1.0",
+                "portolan:plugin/credentials@0.2.0",
                 Some("depends on nothing but"),
             ),
             (

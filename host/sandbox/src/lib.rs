@@ -12,7 +12,7 @@
 //!
 //! Every HTTP request and every DNS message of every plugin goes through one guard. It checks
 //! grants and addresses, inserts credentials or signs with them, and masks them in responses.
-//! Credentials never enter the sandbox.
+//! Credentials never enter the sandbox. `legacy` has what differs in version 0.1.0 of the interfaces.
 //!
 //! [`Plugins`] follows a directory of plugin files, and compiles them in the background. A [`Trust`] can
 //! say which versions run, and [`Signers`] whose signatures they need. No other crate of the daemon
@@ -25,14 +25,18 @@ mod call;
 mod compiler;
 mod dns;
 mod error;
+mod expiring;
+mod exports;
 mod failures;
 mod grants;
 mod guard;
 mod inspect;
 mod kind;
+mod legacy;
 mod load;
 mod log;
 mod manifest;
+mod meter;
 mod metrics;
 pub mod migration;
 mod minisign;
@@ -47,10 +51,11 @@ mod server;
 mod signers;
 mod state;
 mod wit;
+mod zone_handles;
 
 pub use compiler::{Compiler, compile_for_parent};
 pub use dns::{
-    Capabilities, Change, DnsPlugin, Features, Line, Outcome, RecordKey, RecordPage, RecordSet,
+    Caps, Change, DnsLine, DnsPlugin, Features, Outcome, RecordKey, RecordPage, RecordSet,
     RecordValue, Zone, ZonePage,
 };
 pub use error::{
@@ -58,14 +63,18 @@ pub use error::{
 };
 pub use failures::LastFailure;
 pub use grants::{Grants, HostGrant, HostGrantError};
-pub use guard::Lookup;
+#[cfg(feature = "fuzzing")]
+pub use guard::admitted_url;
+pub use guard::{Exchange, Lookup, Tape};
 pub use inspect::{Inspected, inspect};
 pub use kind::PluginKind;
-pub use manifest::{CredentialAsk, LimitAsks, Manifest, Rate, SECTION as MANIFEST_SECTION};
+pub use log::LogLine;
+pub use manifest::{LimitAsks, Manifest, Rate, SECTION as MANIFEST_SECTION};
 pub use migration::MigrationPolicy;
 pub use minisign::{KeyError, KeyId, PublicKey, SecretKey, SignatureError};
 pub use options::{Limits, SandboxOptions};
 pub use plugin::Plugin;
+pub use portolan_credentials::CredentialAsk;
 pub use registry::{
     Asks, BreakerStatus, PluginState, PluginStatus, Plugins, Trust, Verdict, plugin_files,
 };

@@ -8,13 +8,12 @@ use std::{
 use wasmtime::component::Component;
 
 use crate::{
-    LoadError, Plugin, Sandbox,
+    LoadError, Plugin, PluginKind, Sandbox,
     cache::OwnCode,
+    exports::Exports,
     inspect::{Inspected, inspect},
     kind::Export,
     native,
-    plugin::World,
-    wit::{DnsProviderPre, migration::MigrationPolicyPre, records::RecordsProviderPre},
 };
 
 /// A component that has passed all checks that need no compiling.
@@ -142,25 +141,16 @@ impl Sandbox {
         compiled_in: Option<Duration>,
     ) -> Result<Plugin, LoadError> {
         let inspected = draft.inspected.clone();
-        let world = self.link(inspected.export, component).map_err(refused)?;
-        Ok(Plugin::new(self.clone(), inspected, world, compiled_in))
+        let exports = self.link(inspected.export, component).map_err(refused)?;
+        Ok(Plugin::new(self.clone(), inspected, exports, compiled_in))
     }
 
-    fn link(&self, export: Export, component: &Component) -> wasmtime::Result<World> {
-        Ok(match export {
-            Export::Provider => {
-                let pre = self.full.instantiate_pre(component)?;
-                World::DnsProvider(DnsProviderPre::new(pre)?)
-            }
-            Export::Records => {
-                let pre = self.full.instantiate_pre(component)?;
-                World::RecordsProvider(RecordsProviderPre::new(pre)?)
-            }
-            Export::Policy => {
-                let pre = self.pure.instantiate_pre(component)?;
-                World::MigrationPolicy(MigrationPolicyPre::new(pre)?)
-            }
-        })
+    fn link(&self, export: Export, component: &Component) -> wasmtime::Result<Exports> {
+        let linker = match export.kind() {
+            PluginKind::DnsProvider => &self.full,
+            PluginKind::MigrationPolicy => &self.pure,
+        };
+        Exports::new(linker.instantiate_pre(component)?, export)
     }
 
     /// Reads files or computes, on a thread that may take long.

@@ -1,5 +1,6 @@
 //! A plugin's log output: through the `log` interface, or on stdout and stderr.
 
+mod journal;
 mod last_words;
 
 use std::{
@@ -17,6 +18,8 @@ use wasmtime_wasi::{
     p2::{OutputStream, Pollable, StreamResult},
 };
 
+pub(crate) use self::journal::Journal;
+pub use self::journal::LogLine;
 use self::last_words::LastWords;
 use crate::{CallSite, Limits, wit::portolan::plugin::log::Level};
 
@@ -26,6 +29,7 @@ const LONGEST_LINE: usize = 4096;
 /// The log of one call.
 pub(crate) struct CallLog {
     at: CallSite,
+    journal: Arc<Journal>,
     lines: u32,
     bytes: usize,
     state: Mutex<LogState>,
@@ -51,8 +55,9 @@ struct Stream {
 }
 
 impl CallLog {
-    pub(crate) fn new(at: CallSite, limits: &Limits) -> Self {
+    pub(crate) fn new(at: CallSite, limits: &Limits, journal: Arc<Journal>) -> Self {
         Self {
+            journal,
             at,
             lines: limits.log_lines,
             bytes: limits.log_bytes,
@@ -64,7 +69,11 @@ impl CallLog {
 
     /// Logs one line, if the call's limits allow it.
     pub(crate) fn write(&self, level: Level, message: &str, fields: &[(String, String)]) {
-        let size = message.len() + fields.iter().map(|(k, v)| k.len() + v.len()).sum::<usize>();
+        let size = message.len()
+            + fields
+                .iter()
+                .map(|(k, v)| k.len() + v.len() + 1)
+                .sum::<usize>();
         {
             let mut state = self.state.lock();
             if state.lines >= self.lines || state.bytes.saturating_add(size) > self.bytes {
@@ -86,9 +95,10 @@ impl CallLog {
             function,
         } = &self.at;
         macro_rules! event {
-            ($level:ident) => {
-                tracing::$level!(target: "portolan::plugin", plugin, binding, function, fields, "{message}")
-            };
+            ($level:ident) => {{
+                tracing::$level!(target: "portolan::plugin", plugin, binding, function, fields, "{message}");
+                self.journal.add(&self.at, stringify!($level), &format!("{message} {fields}"));
+            }};
         }
         match level {
             Level::Error => event!(error),
@@ -160,6 +170,11 @@ pub(crate) fn shortened(text: &str, most: usize) -> String {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }
+}
+
+/// A plugin's text, fit for an error or a log line.
+pub(crate) fn quoted(text: &str) -> String {
+    printable(&shortened(text, 4_000))
 }
 
 /// A plugin's stdout or stderr.
@@ -268,7 +283,11 @@ mod tests {
             binding: "b".into(),
             function: "lines",
         };
-        Arc::new(CallLog::new(at, &options.limits(&LimitAsks::default())))
+        Arc::new(CallLog::new(
+            at,
+            &options.limits(&LimitAsks::default()),
+            Arc::default(),
+        ))
     }
 
     fn written_and_dropped(log: &CallLog) -> (u32, u64) {

@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{HostGrant, LoadError, inspect::inspect};
+use crate::{CredentialAsk, HostGrant, LoadError};
 
 /// The custom section with the manifest, in the component or in a core module inside it.
 pub const SECTION: &str = "portolan:manifest";
@@ -18,7 +18,7 @@ pub const SECTION: &str = "portolan:manifest";
 ///   "name": "alidns",
 ///   "version": "0.1.0",
 ///   "description": "Alibaba Cloud DNS",
-///   "world": "portolan:dns/dns-provider@0.1.0",
+///   "world": "portolan:dns/dns-provider@0.2.0",
 ///   "hosts": ["alidns.aliyuncs.com"],
 ///   "credentials": [{ "name": "secret", "description": "AccessKey secret", "required": true }],
 ///   "settings": { "type": "object" },
@@ -38,7 +38,7 @@ pub struct Manifest {
     /// One line for the operator.
     #[serde(default)]
     pub description: String,
-    /// The world that the plugin implements, such as `portolan:dns/dns-provider@0.1.0`.
+    /// The world that the plugin implements, such as `portolan:dns/dns-provider@0.2.0`.
     pub world: String,
     /// The hosts that the plugin requests, as host grants. The operator grants these or others.
     #[serde(default)]
@@ -68,20 +68,6 @@ pub struct Rate {
     pub seconds: NonZeroU32,
 }
 
-/// A credential that a plugin uses by name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CredentialAsk {
-    /// Letters, digits, `-` and `_`.
-    pub name: String,
-    /// What the credential is and where the operator finds it.
-    #[serde(default)]
-    pub description: String,
-    /// Whether a binding must have it.
-    #[serde(default = "yes")]
-    pub required: bool,
-}
-
 /// Limits that a plugin requests for each of its calls. A value above the daemon's own has no
 /// effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,10 +93,6 @@ pub struct LimitAsks {
     pub received_bytes: Option<usize>,
 }
 
-fn yes() -> bool {
-    true
-}
-
 fn any_object() -> serde_json::Value {
     serde_json::json!({ "type": "object" })
 }
@@ -121,15 +103,11 @@ const VERSION: u64 = 1;
 /// The largest manifest, in bytes. A manifest is meant for people to read.
 const MAX_BYTES: usize = 256 << 10;
 
-impl Manifest {
-    /// The manifest of a component, after all checks that need no compiling.
-    ///
-    /// # Errors
-    /// Why the component cannot be a plugin.
-    pub fn of(component: &[u8]) -> Result<Self, LoadError> {
-        Ok(inspect(component)?.manifest)
-    }
+/// Every response is searched for each of them.
+const MAX_CREDENTIALS: usize = 64;
+const MAX_TOKENS: usize = 4;
 
+impl Manifest {
     /// Reads and checks a manifest.
     ///
     /// # Errors
@@ -183,14 +161,14 @@ impl Manifest {
                 self.version
             ));
         }
+        let tokens = self.credentials.iter().filter(|ask| ask.token.is_some());
+        if self.credentials.len() > MAX_CREDENTIALS || tokens.count() > MAX_TOKENS {
+            return Err(format!(
+                "it declares more than {MAX_CREDENTIALS} credentials, or more than {MAX_TOKENS} tokens"
+            ));
+        }
         for (index, ask) in self.credentials.iter().enumerate() {
-            let fits = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
-            if ask.name.is_empty() || ask.name.len() > 63 || !ask.name.chars().all(fits) {
-                return Err(format!(
-                    "credential name {:?} is wrong; use letters, digits, `-` and `_`",
-                    ask.name
-                ));
-            }
+            ask.check()?;
             if self.credentials[..index]
                 .iter()
                 .any(|other| other.name == ask.name)
@@ -211,7 +189,7 @@ mod tests {
     fn parse(change: impl FnOnce(&mut serde_json::Value)) -> Result<Manifest, String> {
         let mut manifest = json!({
             "manifest": 1, "name": "alidns", "version": "0.1.0",
-            "world": "portolan:dns/dns-provider@0.1.0",
+            "world": "portolan:dns/dns-provider@0.2.0",
             "hosts": ["alidns.aliyuncs.com"],
             "credentials": [{ "name": "secret", "description": "AccessKey secret" }],
         });

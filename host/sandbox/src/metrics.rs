@@ -47,7 +47,7 @@ impl Metrics {
             compute: CounterVec::new(
                 Opts::new(
                     "portolan_plugin_compute_seconds_total",
-                    "Time in plugins' own code, without waiting for responses.",
+                    "Processor time of plugin calls, including what the host computes for them.",
                 ),
                 &["plugin", "function"],
             )

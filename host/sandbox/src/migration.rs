@@ -1,6 +1,6 @@
 //! The migration policy world: the types of `portolan:migration/policy` as plain data.
 //!
-//! The types are generated from `wit/migration-0.1.0/policy.wit`, which explains their fields and
+//! The types are generated from `wit/migration-0.2.0/policy.wit`, which explains their fields and
 //! rules for policy authors. In JSON they have the same names, with fields in `snake_case` and enum
 //! cases in `UpperCamelCase`. [`MigrationPolicy`] calls a plugin with them.
 
@@ -10,37 +10,26 @@ mod names;
 use std::{collections::BTreeSet, sync::Arc};
 
 use serde_json::Value;
-use wasmtime::Store;
 
 pub use crate::wit::migration::exports::portolan::migration::policy::{
     ActiveMove, Budget, Description, Limits, Metric, Move, MoveOutcome, Node, Plan, RecentMove,
     Rejected, Role, Shard, SlotRange, SlotStatistics, Snapshot, Trigger,
 };
 use crate::{
-    CallError, CallSite, Grants, Plugin, PluginKind, PluginState, Plugins, PolicyError,
-    binding::Binding,
-    call::{self, Http, OwnError, Running},
-    plugin::World,
-    state::State,
-    wit::migration::{
-        MigrationPolicy as Guest, exports::portolan::migration::policy::Error as WitError,
-    },
+    CallError, Grants, Plugin, PluginKind, PluginState, Plugins, PolicyError,
+    call::{Bound, Http::Refused, Rejection},
+    kind::Version,
+    legacy,
+    log::quoted,
+    wit::migration::exports::portolan::migration::policy::Error as WitError,
 };
-
-/// One function of the interface, called on an instance.
-type Run<T> = Box<
-    dyn for<'a> FnOnce(&'a Guest, &'a mut Store<State>) -> Running<'a, Result<T, WitError>> + Send,
->;
 
 /// A migration policy for one cluster. Every method is one call in a fresh instance without
 /// network, clock or randomness. Cheap to create and to clone.
 ///
 /// It keeps the version of the plugin that it was created from.
 #[derive(Clone)]
-pub struct MigrationPolicy {
-    plugin: Plugin,
-    binding: Arc<Binding>,
-}
+pub struct MigrationPolicy(Bound);
 
 /// Why a plugin cannot be used as a policy. The text names the plugin and the available policies.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -101,10 +90,10 @@ impl Plugin {
             ..Grants::default()
         });
         let fits = self.check_kind(PluginKind::MigrationPolicy);
-        MigrationPolicy {
+        MigrationPolicy(Bound {
             plugin: self.clone(),
             binding: self.bind(grants, fits),
-        }
+        })
     }
 }
 
@@ -162,29 +151,25 @@ impl Plugins {
 impl MigrationPolicy {
     /// The policy's description of itself.
     pub async fn describe(&self) -> Result<Description, CallError> {
-        let run: Run<_> = Box::new(|guest, store| {
-            Box::pin(async move {
-                let policy = guest.portolan_migration_policy();
-                Ok(Ok(policy.call_describe(store).await?))
-            })
+        let described = self.0.call("describe", Refused, (), |description, _| {
+            check::description(&description)?;
+            Ok(description)
         });
-        self.call("describe", run, |description| {
-            check::description(description)
-        })
-        .await
+        described.await
     }
 
     /// Checks settings (a JSON object; null stands for `{}`): against the manifest's schema, whose
     /// errors name the place, then with the policy itself.
     pub async fn validate(&self, settings: &Value) -> Result<(), CallError> {
         let settings = self.settings("validate", settings)?;
-        let run: Run<_> = Box::new(move |guest, store| {
-            Box::pin(async move {
-                let policy = guest.portolan_migration_policy();
-                policy.call_validate(store, &settings).await
-            })
-        });
-        self.call("validate", run, |()| Ok(())).await
+        self.0
+            .call(
+                "validate",
+                Refused,
+                (settings,),
+                |valid: Result<(), WitError>, _| Ok(valid?),
+            )
+            .await
     }
 
     /// Requests a plan and validates it. The plan is within the budget, every range belongs to the
@@ -197,20 +182,24 @@ impl MigrationPolicy {
         budget: Budget,
     ) -> Result<Plan, CallError> {
         let settings = self.settings("propose", settings)?;
+        let accept = |plan: Result<Plan, WitError>, _: Option<&str>| {
+            let plan = plan?;
+            check::plan(&plan, snapshot, &budget)?;
+            Ok(plan)
+        };
         let given = snapshot.clone();
-        let run: Run<_> = Box::new(move |guest, store| {
-            Box::pin(async move {
-                let policy = guest.portolan_migration_policy();
-                policy.call_propose(store, &given, &settings, budget).await
-            })
-        });
-        self.call("propose", run, |plan| check::plan(plan, snapshot, &budget))
+        if self.0.plugin.version() == Version::Legacy {
+            let arguments = (legacy::Snapshot::from(given), settings, budget);
+            return self.0.call("propose", Refused, arguments, accept).await;
+        }
+        self.0
+            .call("propose", Refused, (given, settings, budget), accept)
             .await
     }
 
     /// The plugin behind this.
     pub fn plugin(&self) -> &Plugin {
-        &self.plugin
+        &self.0.plugin
     }
 
     /// The settings as the JSON text that the policy receives, if they fit the schema.
@@ -220,56 +209,22 @@ impl MigrationPolicy {
             settings => settings.clone(),
         };
         // For other kinds of plugins, skip the schema: the call reports the wrong kind.
-        if self.binding.fits.is_ok() {
-            self.plugin
-                .check_settings(&settings)
-                .map_err(|error| CallError::Binding {
-                    at: CallSite {
-                        plugin: self.plugin.manifest().name.clone(),
-                        binding: self.binding.grants.binding.clone(),
-                        function,
-                    },
-                    error,
-                })?;
+        if self.0.binding.fits.is_ok() {
+            let checked = self.0.plugin.check_settings(&settings);
+            checked.map_err(|error| CallError::Binding {
+                at: self.0.site(function),
+                error,
+            })?;
         }
         Ok(settings.to_string())
     }
-
-    async fn call<T: Send + 'static>(
-        &self,
-        function: &'static str,
-        run: Run<T>,
-        check: impl FnOnce(&T) -> Result<(), String>,
-    ) -> Result<T, CallError> {
-        let plugin = self.plugin.clone();
-        let run: call::Run<T> = Box::new(move |store| {
-            Box::pin(async move {
-                let World::MigrationPolicy(pre) = plugin.world() else {
-                    // Unreachable: the binding does not fit such a plugin.
-                    return Err(wasmtime::Error::msg("it is not a migration policy"));
-                };
-                let guest = pre.instantiate_async(&mut *store).await?;
-                let answer = run(&guest, store).await?;
-                Ok(answer.map_err(|error| OwnError::Policy(error.into())))
-            })
-        });
-        call::call(
-            &self.plugin,
-            &self.binding,
-            function,
-            Http::Refused,
-            run,
-            check,
-        )
-        .await
-    }
 }
 
-impl From<WitError> for PolicyError {
+impl From<WitError> for Rejection {
     fn from(error: WitError) -> Self {
-        match error {
-            WitError::Invalid(text) => Self::Invalid(text),
-            WitError::Unusable(text) => Self::Unusable(text),
-        }
+        Self::Policy(match error {
+            WitError::Invalid(text) => PolicyError::Invalid(quoted(&text)),
+            WitError::Unusable(text) => PolicyError::Unusable(quoted(&text)),
+        })
     }
 }

@@ -13,7 +13,7 @@ use crate::{LimitAsks, SetupError};
 pub struct SandboxOptions {
     /// Per call: total time, including waiting for responses. Milliseconds.
     pub deadline_ms: u64,
-    /// Per call: time in the plugin's own code, without waiting for responses. Milliseconds.
+    /// Per call: processor time, including what the host computes for the plugin. Milliseconds.
     pub compute_ms: u64,
     /// Per call: all linear memories and tables of the instance together. Bytes.
     pub memory_bytes: usize,
@@ -27,6 +27,10 @@ pub struct SandboxOptions {
     pub sent_bytes: usize,
     /// Per call: bytes of all responses, including headers.
     pub received_bytes: usize,
+    /// Per call: bytes of the result.
+    pub result_bytes: usize,
+    /// Per `apply`: how long pending changes are polled. Milliseconds.
+    pub pending_ms: u64,
     /// Per request: time until the whole response, or the whole zone, has arrived. Milliseconds.
     pub request_ms: u64,
     /// Per connection: time until it is established. Milliseconds.
@@ -77,6 +81,8 @@ impl Default for SandboxOptions {
             requests: 500,
             sent_bytes: 16 << 20,
             received_bytes: 64 << 20,
+            result_bytes: 16 << 20,
+            pending_ms: 60_000,
             request_ms: 10_000,
             connect_ms: 5_000,
             redirects: 5,
@@ -148,6 +154,7 @@ impl SandboxOptions {
             ("compute_ms", self.compute_ms),
             ("request_ms", self.request_ms),
             ("connect_ms", self.connect_ms),
+            ("result_bytes", self.result_bytes as u64),
             ("host_calls", self.host_calls),
             ("concurrency", self.concurrency as u64),
             ("plugin_concurrency", self.plugin_concurrency as u64),

@@ -14,11 +14,11 @@ use crate::{
     BindingError, CallSite, Grants, LastFailure, Limits, Manifest, PluginKind, Sandbox,
     binding::{self, Binding},
     breaker::{Breakers, Open},
+    exports::Exports,
     failures::Failures,
     guard::Guard,
     inspect::Inspected,
-    state::State,
-    wit::{DnsProviderPre, migration::MigrationPolicyPre, records::RecordsProviderPre},
+    kind::Version,
 };
 
 /// One version of a plugin, cheap to clone. It stays usable after its file changes or is deleted.
@@ -31,7 +31,7 @@ pub(crate) struct Inner {
     pub(crate) sandbox: Arc<Sandbox>,
     inspected: Arc<Inspected>,
     pub(crate) limits: Limits,
-    world: World,
+    pub(crate) exports: Exports,
     /// Limits the slots that one plugin can take.
     pub(crate) slots: Arc<Semaphore>,
     pub(crate) breakers: Breakers,
@@ -51,18 +51,11 @@ impl Drop for Inner {
     }
 }
 
-/// A linked component that is ready to be instantiated, by kind.
-pub(crate) enum World {
-    DnsProvider(DnsProviderPre<State>),
-    RecordsProvider(RecordsProviderPre<State>),
-    MigrationPolicy(MigrationPolicyPre<State>),
-}
-
 impl Plugin {
     pub(crate) fn new(
         sandbox: Arc<Sandbox>,
         inspected: Arc<Inspected>,
-        world: World,
+        exports: Exports,
         compiled_in: Option<Duration>,
     ) -> Self {
         let options = &sandbox.options;
@@ -75,7 +68,7 @@ impl Plugin {
             ),
             sandbox,
             inspected,
-            world,
+            exports,
             calls: AtomicU64::new(0),
             failures: Failures::default(),
             loaded_at: SystemTime::now(),
@@ -93,7 +86,7 @@ impl Plugin {
 
     /// The plugin's kind.
     pub fn kind(&self) -> PluginKind {
-        self.inner.inspected.kind
+        self.inner.inspected.kind()
     }
 
     /// SHA-256 of the component, in hexadecimal.
@@ -148,8 +141,9 @@ impl Plugin {
         &self.inner.inspected
     }
 
-    pub(crate) fn world(&self) -> &World {
-        &self.inner.world
+    /// The version of the interface that it exports.
+    pub(crate) fn version(&self) -> Version {
+        self.inner.inspected.export.1
     }
 
     /// Whether this DNS account fits the plugin: the plugin must be a DNS provider, and the
@@ -161,7 +155,7 @@ impl Plugin {
             .schema
             .check(&binding::settings(grants))?;
         for ask in &self.manifest().credentials {
-            if ask.required && !grants.credentials.contains_key(&ask.name) {
+            if ask.required && ask.token.is_none() && !grants.credentials.contains_key(&ask.name) {
                 return Err(BindingError::MissingCredential {
                     name: ask.name.clone(),
                     description: ask.description.clone(),
@@ -204,6 +198,8 @@ impl Plugin {
             fits,
             grants,
             guard,
+            cache: Default::default(),
+            zones: Default::default(),
         })
     }
 }

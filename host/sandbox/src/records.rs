@@ -1,35 +1,31 @@
 //! Providers with single records: one call for each function of `portolan:records/records`.
 //!
-//! The types are generated from `wit/records-0.1.0/records.wit`, which explains their fields.
+//! The types are generated from `wit/records-0.2.0/records.wit`, which explains their fields.
 
 use std::{
     sync::Arc,
     time::{Duration, SystemTime},
 };
 
-use wasmtime::Store;
-
-pub use crate::wit::records::exports::portolan::records::records::{DnsRecord, Page, Service};
+pub use crate::wit::records::exports::portolan::records::records::{
+    DnsRecord, Objection, Page, Service,
+};
 use crate::{
     CallError, Grants, Plugin, ProviderError,
-    binding::Binding,
-    call::{self, Http, OwnError, Running},
-    log::shortened,
-    plugin::World,
-    state::State,
-    wit::records::{
-        RecordsProviderPre,
-        exports::portolan::records::records::{Failure, Guest, Refusal, SendError},
+    call::{Bound, Http, Rejection},
+    exports::{Arguments, Returned},
+    kind::{Interface, Version},
+    legacy,
+    log::{quoted, shortened},
+    wit::{
+        exports::portolan::dns::provider::ZoneRef,
+        records::exports::portolan::records::records::{Failure, Refusal, SendError},
     },
+    zone_handles,
 };
 
 /// The most characters that are kept of a service's message. Plugins may pass on a whole page.
 const LONGEST_MESSAGE: usize = 500;
-
-/// One function of the interface, called on an instance.
-type Run<T> = Box<
-    dyn for<'a> FnOnce(&'a Guest, &'a mut Store<State>) -> Running<'a, Result<T, Failure>> + Send,
->;
 
 /// What a function does with the service.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,22 +36,16 @@ enum Effect {
 }
 
 /// A provider with single records, bound to an account. Every method is one call in a fresh instance.
-pub struct RecordsPlugin {
-    plugin: Plugin,
-    world: RecordsProviderPre<State>,
-    binding: Arc<Binding>,
-}
+pub struct RecordsPlugin(Bound);
 
 impl Plugin {
     /// This plugin as the provider of one binding, if it is of the world `records-provider`.
     pub fn records(&self, grants: &Arc<Grants>) -> Option<RecordsPlugin> {
-        let World::RecordsProvider(world) = self.world() else {
-            return None;
-        };
-        Some(RecordsPlugin {
-            plugin: self.clone(),
-            world: world.clone(),
-            binding: self.bind(grants.clone(), self.check(grants)),
+        (self.inspected().export.0 == Interface::Records).then(|| {
+            RecordsPlugin(Bound {
+                plugin: self.clone(),
+                binding: self.bind(grants.clone(), self.check(grants)),
+            })
         })
     }
 }
@@ -63,17 +53,16 @@ impl Plugin {
 impl RecordsPlugin {
     /// Checks the settings, and returns what the service supports.
     pub async fn describe(&self) -> Result<Service, CallError> {
-        let run: Run<_> =
-            Box::new(move |guest, store| Box::pin(async move { guest.call_describe(store).await }));
-        self.call("describe", Effect::None, run).await
+        if self.is_legacy() {
+            let service: legacy::Service = self.call("describe", Effect::None, ()).await?;
+            return Ok(service.into());
+        }
+        self.call("describe", Effect::None, ()).await
     }
 
     /// The names of the account's zones.
     pub async fn list_zones(&self) -> Result<Vec<String>, CallError> {
-        let run: Run<_> = Box::new(move |guest, store| {
-            Box::pin(async move { guest.call_list_zones(store).await })
-        });
-        self.call("list-zones", Effect::Read, run).await
+        self.call("list-zones", Effect::Read, ()).await
     }
 
     /// One page of the records of a zone. With `name`, it may still have those of other names.
@@ -83,84 +72,136 @@ impl RecordsPlugin {
         name: Option<&str>,
         cursor: Option<&str>,
     ) -> Result<Page, CallError> {
-        let zone = zone.to_owned();
         let (name, cursor) = (name.map(str::to_owned), cursor.map(str::to_owned));
-        let run: Run<_> = Box::new(move |guest, store| {
-            Box::pin(async move {
-                guest
-                    .call_list_records(store, &zone, name.as_deref(), cursor.as_deref())
-                    .await
-            })
-        });
-        self.call("list-records", Effect::Read, run).await
+        if self.is_legacy() {
+            let arguments = (zone.to_owned(), name, cursor);
+            let page: legacy::Page = self.call("list-records", Effect::Read, arguments).await?;
+            return Ok(page.into());
+        }
+        self.in_zone(zone, |zone| {
+            self.call("list-records", Effect::Read, (zone, name, cursor))
+        })
+        .await
+    }
+
+    /// For each record, why the service cannot store it; none if it can.
+    pub async fn check_records(
+        &self,
+        records: Vec<DnsRecord>,
+    ) -> Result<Vec<Option<String>>, CallError> {
+        let mut reasons = vec![None; records.len()];
+        if self.is_legacy() {
+            return Ok(reasons);
+        }
+        let checked = self.0.call(
+            "check-records",
+            Http::Refused,
+            (records,),
+            |objections: Vec<Objection>, _| {
+                for Objection { index, reason } in objections {
+                    let place = reasons.get_mut(index as usize);
+                    *place.ok_or_else(|| format!("there is no record {index}"))? =
+                        Some(quoted(&reason));
+                }
+                Ok(reasons)
+            },
+        );
+        checked.await
     }
 
     /// Adds a record.
     pub async fn add_record(&self, zone: &str, record: DnsRecord) -> Result<(), CallError> {
-        let zone = zone.to_owned();
-        let run: Run<_> = Box::new(move |guest, store| {
-            Box::pin(async move { guest.call_add_record(store, &zone, &record).await })
-        });
-        self.call("add-record", Effect::Write, run).await
+        self.write("add-record", zone, record).await
     }
 
     /// Sets content and TTL of a record.
     pub async fn update_record(&self, zone: &str, record: DnsRecord) -> Result<(), CallError> {
-        let zone = zone.to_owned();
-        let run: Run<_> = Box::new(move |guest, store| {
-            Box::pin(async move { guest.call_update_record(store, &zone, &record).await })
-        });
-        self.call("update-record", Effect::Write, run).await
+        self.write("update-record", zone, record).await
     }
 
     /// Deletes a record.
     pub async fn delete_record(&self, zone: &str, record: DnsRecord) -> Result<(), CallError> {
-        let zone = zone.to_owned();
-        let run: Run<_> = Box::new(move |guest, store| {
-            Box::pin(async move { guest.call_delete_record(store, &zone, &record).await })
-        });
-        self.call("delete-record", Effect::Write, run).await
+        self.write("delete-record", zone, record).await
     }
 
-    async fn call<T: Send + 'static>(
+    async fn write(
+        &self,
+        function: &'static str,
+        zone: &str,
+        record: DnsRecord,
+    ) -> Result<(), CallError> {
+        if self.is_legacy() {
+            return self
+                .call(function, Effect::Write, (zone.to_owned(), record))
+                .await;
+        }
+        self.in_zone(zone, |zone| {
+            self.call(function, Effect::Write, (zone, record))
+        })
+        .await
+    }
+
+    fn is_legacy(&self) -> bool {
+        self.0.plugin.version() == Version::Legacy
+    }
+
+    async fn in_zone<T, F: Future<Output = Result<T, CallError>>>(
+        &self,
+        zone: &str,
+        call: impl FnOnce(ZoneRef) -> F,
+    ) -> Result<T, CallError> {
+        let find = self.0.call(
+            "find-zone",
+            Http::Allowed,
+            (zone.to_owned(),),
+            |result, _| {
+                let handle: String = Effect::Read.accept(result)?;
+                zone_handles::check(&handle)?;
+                Ok(handle)
+            },
+        );
+        self.0.binding.zones.with(zone, find, call).await
+    }
+
+    async fn call<T: Returned>(
         &self,
         function: &'static str,
         effect: Effect,
-        run: Run<T>,
+        arguments: impl Arguments,
     ) -> Result<T, CallError> {
-        let world = self.world.clone();
-        let run: call::Run<T> = Box::new(move |store| {
-            Box::pin(async move {
-                let guest = world.instantiate_async(&mut *store).await?;
-                let result = run(guest.portolan_records_records(), store).await?;
-                Ok(result.map_err(|failure| OwnError::Provider(effect.error(failure))))
-            })
-        });
         let http = match effect {
             Effect::None => Http::Refused,
             Effect::Read | Effect::Write => Http::Allowed,
         };
-        call::call(&self.plugin, &self.binding, function, http, run, |_| Ok(())).await
+        self.0
+            .call(function, http, arguments, |result, _| effect.accept(result))
+            .await
     }
 }
 
 impl Effect {
+    fn accept<T>(self, result: Result<T, Failure>) -> Result<T, Rejection> {
+        result.map_err(|failure| Rejection::Provider(self.error(failure)))
+    }
+
     /// What a failure means for a function with this effect.
     fn error(self, failure: Failure) -> ProviderError {
         match failure {
             Failure::Refused(refusal) => self.refused(&refusal),
-            Failure::Invalid(text) => ProviderError::Invalid(text),
+            Failure::Invalid(text) => ProviderError::Invalid(quoted(&text)),
             Failure::NoResponse(error) => match error {
-                SendError::Denied(text) => ProviderError::Denied(text),
-                SendError::Invalid(text) => ProviderError::Invalid(text),
-                SendError::NotSent(text) => ProviderError::Transient(text),
-                SendError::Limit(text) | SendError::Interrupted(text) => self.uncertain(text),
+                SendError::Denied(text) => ProviderError::Denied(quoted(&text)),
+                SendError::Invalid(text) => ProviderError::Invalid(quoted(&text)),
+                SendError::NotSent(text) => ProviderError::Transient(quoted(&text)),
+                SendError::Limit(text) | SendError::Interrupted(text) => {
+                    self.uncertain(quoted(&text))
+                }
             },
         }
     }
 
     fn refused(self, refusal: &Refusal) -> ProviderError {
-        let message = shortened(refusal.message.trim(), LONGEST_MESSAGE);
+        let message = quoted(&shortened(refusal.message.trim(), LONGEST_MESSAGE));
         let text = format!("the service answers {}: {message}", refusal.status);
         match refusal.status {
             401 | 403 => ProviderError::Auth(text),

@@ -187,6 +187,11 @@ impl Plugins {
         self.shared.sandbox.options().component_bytes
     }
 
+    /// The last lines that a plugin has logged on this member, if they are later than `after_us`.
+    pub fn log(&self, name: &str, after_us: u64) -> Vec<crate::LogLine> {
+        self.shared.sandbox.journal.lines(name, after_us)
+    }
+
     /// The loaded version with this digest, whether it runs or not.
     pub fn version(&self, digest: &str) -> Option<Plugin> {
         let files = self.shared.files.lock();

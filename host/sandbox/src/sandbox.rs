@@ -15,7 +15,7 @@ use tokio::{
     sync::Semaphore,
 };
 use wasmtime::{
-    Config, Engine, InstanceAllocationStrategy, PoolingAllocationConfig,
+    Config, Enabled, Engine, InstanceAllocationStrategy, PoolingAllocationConfig,
     component::{HasSelf, Linker},
 };
 use wasmtime_wasi::{
@@ -27,7 +27,9 @@ use crate::{
     Compiler, SandboxOptions, SetupError,
     cache::CodeCache,
     compiler::Queue,
-    guard::{ClientSetup, Lookup, SystemLookup},
+    guard::{ClientSetup, Lookup, SystemLookup, Tape},
+    legacy,
+    log::Journal,
     metrics::Metrics,
     state::State,
     wit::{DnsProvider, migration::MigrationPolicy},
@@ -44,6 +46,9 @@ const CORE_INSTANCES: u32 = 64;
 const MEMORIES: u32 = 4;
 const TABLES: u32 = 8;
 const TABLE_ELEMENTS: usize = 100_000;
+
+/// The most bytes of a memory that stay resident between calls.
+const KEPT_RESIDENT: usize = 128 << 10;
 
 /// The plugin host. It has its own threads, so that plugins cannot slow down the rest of the
 /// daemon.
@@ -66,6 +71,7 @@ pub struct Sandbox {
     pub(crate) slots: Arc<Semaphore>,
     pub(crate) http: Arc<ClientSetup>,
     pub(crate) metrics: Metrics,
+    pub(crate) journal: Arc<Journal>,
 }
 
 impl Sandbox {
@@ -124,6 +130,7 @@ impl Sandbox {
             slots: Arc::new(Semaphore::new(options.concurrency)),
             http: Arc::new(ClientSetup::new(&options, lookup)?),
             metrics: Metrics::new(registry)?,
+            journal: Arc::default(),
             engine,
             full,
             pure,
@@ -132,6 +139,11 @@ impl Sandbox {
             compiler,
             options,
         }))
+    }
+
+    /// Has all HTTP requests recorded on this tape, or answered from it. A sandbox keeps the first tape that it gets.
+    pub fn use_tape(&self, tape: Arc<Tape>) {
+        self.http.tape.get_or_init(|| tape);
     }
 
     /// The current options.
@@ -182,11 +194,21 @@ pub(crate) fn engine(options: &SandboxOptions) -> wasmtime::Result<Engine> {
         .max_tables_per_component(TABLES)
         .max_memory_size(options.memory_bytes)
         .table_elements(TABLE_ELEMENTS);
+    // Where the kernel can list the pages that a call has written (Linux 6.7), resetting them is cheaper than faulting
+    // them in again.
+    if PoolingAllocationConfig::is_pagemap_scan_available() {
+        pool.pagemap_scan(Enabled::Yes)
+            .linear_memory_keep_resident(KEPT_RESIDENT)
+            .table_keep_resident(KEPT_RESIDENT);
+    }
     let mut config = Config::new();
     config
         .allocation_strategy(InstanceAllocationStrategy::Pooling(pool))
         .memory_reservation(options.memory_bytes.next_multiple_of(64 << 10) as u64)
         .epoch_interruption(true)
+        // These tables are for debuggers and profilers, and a sixth of a plugin's memory.
+        .generate_address_map(false)
+        .native_unwind_info(false)
         .max_wasm_stack(options.stack_bytes)
         .async_stack_size(options.stack_bytes + HOST_STACK)
         // Shared memories would bypass the memory limit. And no plugin needs features newer than
@@ -206,6 +228,8 @@ fn full(engine: &Engine) -> wasmtime::Result<Linker<State>> {
     wasmtime_wasi::p2::add_to_linker_async(&mut linker)?;
     wasmtime_wasi_http::p2::add_only_http_to_linker_async(&mut linker)?;
     DnsProvider::add_to_linker::<_, HasSelf<State>>(&mut linker, |state| state)?;
+    legacy::link_log(&mut linker)?;
+    legacy::link_outside(&mut linker)?;
     Ok(linker)
 }
 
@@ -225,6 +249,7 @@ fn pure(engine: &Engine) -> wasmtime::Result<Linker<State>> {
     cli::terminal_stdout::add_to_linker::<_, WasiCli>(linker, State::cli)?;
     cli::terminal_stderr::add_to_linker::<_, WasiCli>(linker, State::cli)?;
     MigrationPolicy::add_to_linker::<_, HasSelf<State>>(linker, |state| state)?;
+    legacy::link_log(linker)?;
     Ok(pure)
 }
 

@@ -1,18 +1,32 @@
 //! Checks a binding's settings against the JSON Schema in the plugin's manifest.
 //!
 //! The schema is as untrusted as the plugin. It is compiled without network or file access, and its
-//! patterns run in linear time.
+//! patterns run in linear time. Its references must not multiply the work, or have no end.
 
 use jsonschema::{PatternOptions, Validator};
 use serde_json::Value;
 
 use crate::{BindingError, LoadError};
 
+/// The most values in a schema, and the most levels, once its references are replaced with their targets.
+const MAX_VALUES: usize = 10_000;
+const MAX_DEPTH: usize = 32;
+
+/// Keywords whose cost cannot be told from the size of a schema.
+const UNBOUNDED: [&str; 4] = [
+    "$dynamicRef",
+    "$recursiveRef",
+    "unevaluatedItems",
+    "unevaluatedProperties",
+];
+
 /// A compiled settings schema.
 pub(crate) struct Schema(Validator);
 
 impl Schema {
     pub(crate) fn compile(schema: &Value) -> Result<Self, LoadError> {
+        expanded(schema, schema, 0, &mut 0)
+            .map_err(|reason| LoadError::Manifest(format!("`settings` {reason}")))?;
         jsonschema::options()
             .with_pattern_options(PatternOptions::regex())
             .build(schema)
@@ -42,6 +56,34 @@ impl Schema {
             }
         })
     }
+}
+
+/// Counts the values in a part of a schema, and in all that it refers to.
+fn expanded(root: &Value, part: &Value, depth: usize, count: &mut usize) -> Result<(), String> {
+    *count += 1;
+    if *count > MAX_VALUES || depth > MAX_DEPTH {
+        return Err(format!(
+            "has more than {MAX_VALUES} values or {MAX_DEPTH} levels once its references are followed"
+        ));
+    }
+    // An id below the root changes what references mean.
+    let is_id = |keyword: &&str| depth > 0 && part[keyword].is_string();
+    let unbounded = UNBOUNDED
+        .into_iter()
+        .find(|keyword| part.get(keyword).is_some());
+    if let Some(keyword) = unbounded.or(["$id", "id"].into_iter().find(is_id)) {
+        return Err(format!("uses `{keyword}`, which is not supported"));
+    }
+    if let Some(reference) = part["$ref"].as_str() {
+        let pointer = reference.strip_prefix('#').filter(|it| !it.contains('%'));
+        let target = pointer.and_then(|pointer| root.pointer(pointer));
+        let wrong =
+            || format!("refers to {reference:?}; refer to a part of it, like `#/$defs/name`");
+        expanded(root, target.ok_or_else(wrong)?, depth + 1, count)?;
+    }
+    let fields = part.as_object().into_iter().flat_map(|it| it.values());
+    let mut inner = fields.chain(part.as_array().into_iter().flatten());
+    inner.try_for_each(|inner| expanded(root, inner, depth + 1, count))
 }
 
 #[cfg(test)]

@@ -1,26 +1,25 @@
-//! Bindings generated from `wit/`. They are private to this crate, except the data types of
-//! [`crate::migration`] and [`crate::records`].
+//! Types and imports generated from `wit/`. Exports are called by name: see [`crate::exports`].
 
 #![allow(missing_docs, unreachable_pub, clippy::all)]
 
 wasmtime::component::bindgen!({
-    path: "../../wit/dns-0.1.0",
+    path: "../../wit/dns-0.2.0",
     world: "portolan:dns/dns-provider",
     imports: {
         "portolan:plugin/http.send": async,
+        "portolan:plugin/http.send-parts": async,
         "portolan:plugin/dns-message.exchange": async,
         "portolan:plugin/dns-message.transfer": async,
         "portolan:plugin/clock.sleep": async,
     },
-    exports: { default: async },
+    additional_derives: [PartialEq],
 });
 
 /// The world of migration policies.
 pub mod migration {
     wasmtime::component::bindgen!({
-        path: "../../wit/migration-0.1.0",
+        path: "../../wit/migration-0.2.0",
         world: "portolan:migration/migration-policy",
-        exports: { default: async },
         with: { "portolan:plugin/log": super::portolan::plugin::log },
         additional_derives: [PartialEq, serde::Serialize, serde::Deserialize],
     });
@@ -29,9 +28,9 @@ pub mod migration {
 /// The world of providers with single records.
 pub mod records {
     wasmtime::component::bindgen!({
-        path: "../../wit/records-0.1.0",
+        path: "../../wit/records-0.2.0",
         world: "portolan:records/records-provider",
-        exports: { default: async },
         with: { "portolan:plugin": super::portolan::plugin },
+        require_store_data_send: true,
     });
 }

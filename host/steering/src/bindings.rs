@@ -1,5 +1,6 @@
 //! Bindings: accounts at providers, as operators configure and see them.
 
+mod check;
 mod credentials;
 mod served;
 mod trial;
@@ -14,6 +15,7 @@ use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+pub use self::check::AccountZones;
 use self::credentials::SET;
 use self::served::check_zones;
 use crate::documents::{Binding, encode};

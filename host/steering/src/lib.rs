@@ -83,7 +83,7 @@ mod zone_memory;
 mod zones;
 
 pub use alarm::CONDITIONS;
-pub use bindings::BindingView;
+pub use bindings::{AccountZones, BindingView};
 pub use clusters::{Clusters, NoClusters};
 pub use documents::{Binding, HistoryEntry, SEALED};
 pub use error::{ErrorKind, SteeringError};

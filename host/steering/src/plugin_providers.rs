@@ -4,6 +4,7 @@ mod records;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_dns::{
@@ -57,6 +58,7 @@ pub fn connect_to(plugin: &Plugin, account: Account) -> Result<Arc<dyn DnsProvid
         .manifest()
         .credentials
         .iter()
+        .filter(|ask| ask.token.is_none())
         .map(|ask| ask.name.as_str())
         .collect();
     if let Some(unknown) = credentials
@@ -85,7 +87,10 @@ pub fn connect_to(plugin: &Plugin, account: Account) -> Result<Arc<dyn DnsProvid
         }
         BindingError::MissingCredential { name, description } => refuse(
             format!("credentials.{name}"),
-            format!("is missing ({description})"),
+            match description.as_str() {
+                "" => "is missing".to_owned(),
+                _ => format!("is missing ({description})"),
+            },
         ),
     })?;
     if let Some(provider) = records::connect(plugin, &grants) {
@@ -162,7 +167,7 @@ impl DnsProvider for PluginProvider {
     }
 
     async fn validate(&self) -> Result<(), ProviderError> {
-        self.plugin.validate().await.map_err(reading)
+        self.describe().await.map(drop)
     }
 
     async fn zones(&self, cursor: Option<&str>) -> Result<ZonePage, ProviderError> {
@@ -216,6 +221,7 @@ impl DnsProvider for PluginProvider {
         Ok(RecordPage {
             foreign: read - sets.len(),
             sets,
+            total: page.total,
             next: page.next,
         })
     }
@@ -231,13 +237,6 @@ impl DnsProvider for PluginProvider {
             .normalize(zone.as_str(), &sets)
             .await
             .map_err(reading)?;
-        if answers.len() != wanted.len() {
-            return Err(nonsense(format!(
-                "it answered {} of {} sets to normalize",
-                answers.len(),
-                wanted.len()
-            )));
-        }
         Ok(answers
             .into_iter()
             .map(|answer| {
@@ -266,13 +265,6 @@ impl DnsProvider for PluginProvider {
             .apply(zone.as_str(), &asked)
             .await
             .map_err(writing)?;
-        if results.len() != changes.len() {
-            return Err(ProviderError::UnknownOutcome(format!(
-                "the plugin answered {} of {} changes",
-                results.len(),
-                changes.len()
-            )));
-        }
         let outcome = |outcome| match outcome {
             sandbox::Outcome::Applied => Outcome::Applied,
             sandbox::Outcome::Already => Outcome::Already,
@@ -328,37 +320,28 @@ fn provider_error(error: sandbox::ProviderError) -> ProviderError {
     }
 }
 
-fn caps(caps: sandbox::Capabilities) -> Result<Caps, ProviderError> {
-    let sandbox::Features {
-        lines,
-        weights,
-        disable,
-        comment,
-        atomic_zone,
-        atomic_rrset,
-        needs_default_line,
-    } = caps.features;
+fn caps(caps: sandbox::Caps) -> Result<Caps, ProviderError> {
+    let has = |feature| caps.features.contains(feature);
     let types = caps
         .record_types
         .iter()
         .map(|rtype| RecordType::parse(rtype));
     Ok(Caps {
         features: Features {
-            lines,
-            weights,
-            disable,
-            comment,
-            atomic_zone,
-            atomic_rrset,
-            needs_default_line,
+            lines: has(sandbox::Features::LINES),
+            weights: has(sandbox::Features::WEIGHTS),
+            disable: has(sandbox::Features::DISABLE),
+            comment: has(sandbox::Features::COMMENT),
+            atomic_zone: has(sandbox::Features::ATOMIC_ZONE),
+            atomic_rrset: has(sandbox::Features::ATOMIC_RRSET),
+            needs_default_line: has(sandbox::Features::NEEDS_DEFAULT_LINE),
         },
         record_types: types
             .collect::<Result<BTreeSet<_>, _>>()
             .map_err(nonsense)?,
         max_values: caps.max_values,
         changes_per_call: caps.changes_per_call,
-        settle: caps.settle,
-        hosts: caps.hosts,
+        settle: Duration::from_millis(caps.settle_ms.into()),
     })
 }
 

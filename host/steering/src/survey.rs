@@ -152,9 +152,13 @@ impl Steering {
         let leave = self.leave_to_move(zone).await;
         wanted.retain(|wanted| !leave.held.contains_key(&wanted.key));
         kept.extend(leave.held.clone());
-        let observed = observe_scope(&provider, zone, &scope, self.options.max_pages)
-            .await
-            .map_err(failed("read"))?;
+        let read = || observe_scope(&provider, zone, &scope, self.options.max_pages);
+        let mut observed = read().await.map_err(failed("read"))?;
+        // A failed read that a service or a plugin reports as an empty list looks the same. Believing it would
+        // create every set again, and forget those that are to be deleted.
+        if has_lost_all(&owned, &observed) {
+            observed = read().await.map_err(failed("read"))?;
+        }
         let normalized = normalize(&provider, zone, &caps, &wanted, &observed)
             .await
             .map_err(failed("normalize"))?;
@@ -309,6 +313,12 @@ impl Steering {
         let binding = self.load_binding(&name, Consistency::Stale).await?;
         Ok((name, revision_of(&binding)))
     }
+}
+
+/// Whether sets were written, and none of them was read.
+fn has_lost_all(owned: &Ownership, observed: &Observation) -> bool {
+    owned.values().any(|set| set.last.is_some())
+        && !owned.keys().any(|key| observed.sets.contains_key(key))
 }
 
 /// Reads the whole zone, or only some names, one after another.

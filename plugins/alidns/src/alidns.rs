@@ -46,7 +46,6 @@ impl Provider for AliDns {
             // No `weights`: the service has them behind a switch per name, so they stay as they are.
             features: Features::LINES | Features::DISABLE,
             max_values: MAX_VALUES,
-            hosts: vec![HOST.to_owned()],
             ..Caps::of(RECORD_TYPES)
         }
     }

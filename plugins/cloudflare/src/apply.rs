@@ -8,7 +8,7 @@ use portolan_plugin::{
 };
 
 use crate::{
-    client::{Client, ServiceZone},
+    client::{Client, ZoneHandle},
     failure::is_refusal,
     plan::{Planned, Unit, batch, fitting, size},
 };
@@ -21,7 +21,7 @@ pub(crate) struct Apply<'a> {
     pub(crate) client: &'a Client,
     pub(crate) host: &'a dyn Host,
     pub(crate) zone: &'a str,
-    pub(crate) service_zone: &'a ServiceZone,
+    pub(crate) service_zone: &'a ZoneHandle,
     /// Checks what exists after a duplicate was reported.
     pub(crate) look: &'a Look<'a>,
     /// One result per change, in order; `applied` to begin with.

@@ -33,11 +33,6 @@ pub(crate) struct Client {
 pub(crate) struct ServiceZone(Entry);
 
 impl ServiceZone {
-    /// The service's id for the zone.
-    pub(crate) fn id(&self) -> &str {
-        &self.0.id
-    }
-
     /// The zone's name in A-label form. The service writes it in Unicode.
     pub(crate) fn name(&self) -> String {
         to_a_labels(&without_dot(&self.0.name))
@@ -46,6 +41,29 @@ impl ServiceZone {
     /// Whether its records can be changed. The records of a secondary zone come from elsewhere.
     pub(crate) fn is_writable(&self) -> bool {
         self.0.kind != "secondary"
+    }
+
+    fn is_active(&self) -> bool {
+        self.0.status.as_deref() == Some("active")
+    }
+
+    pub(crate) fn handle(&self) -> ZoneHandle {
+        let plan = self
+            .0
+            .plan
+            .as_ref()
+            .and_then(|plan| plan.legacy_id.as_deref());
+        ZoneHandle(format!("{} {}", self.0.id, plan.unwrap_or_default()))
+    }
+}
+
+/// What requests need to know of a zone: its id and its plan, with a space between them.
+pub(crate) struct ZoneHandle(pub(crate) String);
+
+impl ZoneHandle {
+    /// The service's id for the zone.
+    pub(crate) fn id(&self) -> &str {
+        self.0.split_once(' ').unwrap_or_default().0
     }
 
     /// The smallest TTL apart from 1, in seconds.
@@ -61,17 +79,8 @@ impl ServiceZone {
         }
     }
 
-    fn is_active(&self) -> bool {
-        self.0.status.as_deref() == Some("active")
-    }
-
     fn plan(&self) -> &str {
-        let plan = self
-            .0
-            .plan
-            .as_ref()
-            .and_then(|plan| plan.legacy_id.as_ref());
-        plan.map_or("", String::as_str)
+        self.0.split_once(' ').unwrap_or_default().1
     }
 }
 

@@ -11,7 +11,7 @@ use portolan_plugin::{
 
 use crate::{
     apply::Apply,
-    client::{Client, FREE_BATCH, ServiceZone},
+    client::{Client, FREE_BATCH, ServiceZone, ZoneHandle},
     plan::{Planned, units},
     record::{ALIAS, AUTOMATIC_TTL, PROXIABLE, RECORD_TYPES, Writing, is_proxied},
 };
@@ -39,7 +39,6 @@ impl Provider for Cloudflare {
             // One batch changes a set on every plan.
             max_values: u32::try_from(FREE_BATCH).unwrap_or(u32::MAX),
             changes_per_call: 1_000,
-            hosts: vec![HOST.to_owned()],
             ..Caps::of(RECORD_TYPES)
         }
     }
@@ -57,12 +56,16 @@ impl Provider for Cloudflare {
         let writable = zones.iter().filter(|zone| zone.is_writable());
         let zone = |zone: &ServiceZone| Zone {
             name: zone.name(),
-            min_ttl: Some(zone.min_ttl()),
+            min_ttl: Some(zone.handle().min_ttl()),
         };
         Ok(ZonePage {
             zones: writable.map(zone).collect(),
             next: more.then(|| (page + 1).to_string()),
         })
+    }
+
+    fn find_zone(&self, host: &dyn Host, zone: &str) -> Result<String, Error> {
+        Ok(self.client.zone(host, zone)?.handle().0)
     }
 
     fn read(
@@ -72,7 +75,7 @@ impl Provider for Cloudflare {
         name: Option<&str>,
         _: Option<&str>,
     ) -> Result<RecordPage, Error> {
-        let service_zone = self.client.zone(host, zone)?;
+        let service_zone = ZoneHandle(self.zone_handle(host, zone)?);
         let at = (zone, service_zone.id());
         let records = self.client.records(host, at, name, false)?;
         Ok(RecordPage::whole(sets(records, RECORD_TYPES)))
@@ -82,7 +85,7 @@ impl Provider for Cloudflare {
         let Some(first) = wanted.first() else {
             return Ok(Vec::new());
         };
-        let service_zone = self.client.zone(host, zone)?;
+        let service_zone = ZoneHandle(self.zone_handle(host, zone)?);
         let at = (zone, service_zone.id());
         // Records behind the proxy have no TTL of their own, so the proxied ones are looked up.
         let can_be_proxied = |set: &RecordSet| PROXIABLE.contains(&set.key.rtype.as_str());
@@ -102,7 +105,7 @@ impl Provider for Cloudflare {
     }
 
     fn apply(&self, host: &dyn Host, zone: &str, changes: Vec<Change>) -> Each<Outcome> {
-        let service_zone = self.client.zone(host, zone)?;
+        let service_zone = ZoneHandle(self.zone_handle(host, zone)?);
         let at = (zone, service_zone.id());
         let read = |name: Option<&str>| self.client.records(host, at, name, false);
         let records = concerned(&changes, &read)?;

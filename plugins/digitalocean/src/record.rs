@@ -1,16 +1,15 @@
 //! The service's records, and the form of their contents.
 
 use portolan_plugin::{
-    content::{canonical, txt_content, txt_from_plain, txt_octets},
-    dns::{RecordKey, RecordValue},
+    content::{txt_content, txt_octets},
     names::{absolute, with_dot},
-    records,
     sets::DEFAULT_LINE,
+    single::DnsRecord,
 };
 use serde::{Deserialize, Serialize};
 
 /// The types that have record sets. The service also returns the zone's SOA.
-pub(crate) const TYPES: &[&str] = &["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
+pub(crate) const TYPES: [&str; 8] = ["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
 
 /// The CAA tags that the service accepts.
 const TAGS: [&str; 3] = ["issue", "issuewild", "iodef"];
@@ -40,30 +39,23 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// The record in the form that the SDK uses for all services.
-    pub(crate) fn seen(&self, zone: &str) -> records::Record {
-        records::Record {
+    pub(crate) fn seen(&self, zone: &str) -> DnsRecord {
+        DnsRecord {
             id: self.id.to_string(),
-            key: RecordKey::new(
-                absolute(&self.name, zone),
-                self.rtype.to_ascii_uppercase(),
-                DEFAULT_LINE,
-            ),
+            name: absolute(&self.name, zone),
+            rtype: self.rtype.to_ascii_uppercase(),
+            line: DEFAULT_LINE.to_owned(),
             ttl: self.ttl,
-            value: RecordValue::new(self.content(zone)),
-            locked: None,
-            extras: String::new(),
+            content: self.content(zone),
         }
     }
 
-    /// The record's value in the canonical spelling.
     fn content(&self, zone: &str) -> String {
         let data = self.data.as_deref().unwrap_or_default();
         let host = if data == APEX { zone } else { data };
         let number = |number: Option<u32>| number.unwrap_or_default();
         let priority = number(self.priority);
-        let written = match self.rtype.as_str() {
-            "TXT" => return txt_from_plain(data),
+        match self.rtype.as_str() {
             "CNAME" | "NS" => host.to_owned(),
             "MX" => format!("{priority} {host}"),
             "SRV" => {
@@ -72,11 +64,14 @@ impl Record {
             }
             "CAA" => {
                 let tag = self.tag.as_deref().unwrap_or_default();
-                format!("{} {tag} {}", number(self.flags), without_dots(data))
+                format!(
+                    "{} {tag} \"{}\"",
+                    number(self.flags),
+                    data.trim_end_matches('.').trim_matches('"')
+                )
             }
             _ => data.to_owned(),
-        };
-        canonical(&self.rtype, &written).unwrap_or(written)
+        }
     }
 }
 
@@ -143,20 +138,6 @@ pub(crate) fn write<'a>(
     Ok(written)
 }
 
-/// How a canonical content reads back.
-pub(crate) fn round_trip(rtype: &str, content: &str) -> Result<String, String> {
-    let written = write(rtype, APEX, 0, content)?;
-    Ok(match (rtype, written.tag) {
-        // The boundaries between strings are lost.
-        ("TXT", _) => txt_from_plain(&written.data),
-        ("CAA", Some(tag)) => {
-            let flags = written.flags.unwrap_or_default();
-            format!("{flags} {tag} \"{}\"", without_dots(&written.data))
-        }
-        _ => content.to_owned(),
-    })
-}
-
 /// Host names are sent with a trailing dot and come back without it.
 fn host_to_service(host: &str) -> Result<String, String> {
     match host {
@@ -172,7 +153,11 @@ fn authority(tag: &str, content: &str) -> Result<String, String> {
     }
     let quoted = content.splitn(3, ' ').last().unwrap_or_default();
     let value = String::from_utf8(txt_octets(quoted)?).unwrap_or_default();
-    let value = without_dots(&value);
+    if value.ends_with('.') {
+        return Err(format!(
+            "this service drops the last dot of {quoted}; leave it out"
+        ));
+    }
     let fits = |byte: u8| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\');
     if value.is_empty() || !value.bytes().all(fits) {
         return Err(format!(
@@ -180,23 +165,13 @@ fn authority(tag: &str, content: &str) -> Result<String, String> {
              one: {quoted}"
         ));
     }
-    Ok(value.to_owned())
+    Ok(value)
 }
 
-fn without_dots(text: &str) -> &str {
-    text.trim_end_matches('.')
-}
-
-/// Converts a TXT value to plain text, as the service takes it.
-fn txt_to_service(content: &str) -> Result<String, String> {
-    let octets = txt_octets(content)?;
-    let refuse = |reason: &str| Err(format!("the TXT value {content} {reason}"));
-    if octets.is_empty() {
-        return refuse("is empty, which this service does not allow");
-    }
-    if octets.starts_with(b"\"") {
-        return refuse("begins with a quotation mark itself, which this service may drop");
-    }
+/// Refuses a text that the service does not keep.
+fn txt_to_service(text: &str) -> Result<String, String> {
+    let octets = text.as_bytes();
+    let refuse = |reason: &str| Err(format!("the TXT value `{text}` {reason}"));
     if octets.contains(&b'\\') {
         return refuse("has a backslash, which this service does not keep");
     }
@@ -205,13 +180,13 @@ fn txt_to_service(content: &str) -> Result<String, String> {
             "is not printable ASCII, and it is unknown whether this service keeps other characters",
         );
     }
-    let length = txt_content(&octets).len();
+    let length = txt_content(octets).len();
     if length > MAX_TXT {
         return refuse(&format!(
             "has {length} octets with its quotation marks, and this service takes {MAX_TXT}"
         ));
     }
-    Ok(String::from_utf8_lossy(&octets).into_owned())
+    Ok(text.to_owned())
 }
 
 #[cfg(test)]
@@ -233,7 +208,7 @@ mod tests {
 
     #[test]
     fn contents_survive_the_way_there_and_back() {
-        let longest = format!("\"{}\" \"{}\"", "x".repeat(255), "y".repeat(249));
+        let longest = "x".repeat(504);
         for (rtype, content, data) in [
             ("A", "192.0.2.1", "192.0.2.1"),
             ("AAAA", "2001:db8::1", "2001:db8::1"),
@@ -251,22 +226,12 @@ mod tests {
                 "0 iodef \"mailto:ca@example.com\"",
                 "mailto:ca@example.com",
             ),
-            (
-                "TXT",
-                "\"v=spf1 include:a.example ~all\"",
-                "v=spf1 include:a.example ~all",
-            ),
-            ("TXT", r#""say \"ah\"; + * %20 ""#, "say \"ah\"; + * %20 "),
-            (
-                "TXT",
-                &longest,
-                &longest.replace("\" \"", "").replace('"', ""),
-            ),
+            ("TXT", "say \"ah\"; + * %20 ", "say \"ah\"; + * %20 "),
+            ("TXT", &longest, &longest),
         ] {
             let written = write(rtype, "www", 600, content).unwrap();
             assert_eq!(written.data, data);
             assert_eq!(stored(content, &written).content("example.com"), content);
-            assert_eq!(round_trip(rtype, content).as_deref(), Ok(content));
         }
     }
 
@@ -281,28 +246,12 @@ mod tests {
     }
 
     #[test]
-    fn some_contents_read_back_otherwise() {
-        let back = |rtype, content| round_trip(rtype, content).unwrap();
-        assert_eq!(back("TXT", "\"a b\" \"c\""), "\"a bc\"");
-        assert_eq!(
-            back("CAA", "0 issue \"ca.example.\""),
-            "0 issue \"ca.example\""
-        );
-        assert_eq!(
-            txt_from_plain("\"entered in quotes\""),
-            "\"entered in quotes\""
-        );
-        assert_eq!(txt_from_plain("a\"b"), r#""a\"b""#);
-    }
-
-    #[test]
     fn what_the_service_cannot_hold_is_refused() {
-        let too_long = format!("\"{}\" \"{}\"", "x".repeat(255), "y".repeat(250));
+        let too_long = "x".repeat(505);
         for (rtype, content, reason) in [
-            ("TXT", r#""""#, "empty"),
-            ("TXT", r#""a\\b""#, "backslash"),
-            ("TXT", r#""\"x\"""#, "quotation mark"),
-            ("TXT", r#""\195\169""#, "ASCII"),
+            ("TXT", r"a\b", "backslash"),
+            ("TXT", "é", "ASCII"),
+            ("CAA", "0 issue \"ca.example.\"", "last dot"),
             ("TXT", too_long.as_str(), "510 octets"),
             ("MX", "0 .", "root"),
             ("CNAME", ".", "root"),
@@ -320,10 +269,7 @@ mod tests {
         let record = json!({ "id": 7, "type": "A", "name": "@", "data": "pending", "ttl": 30 });
         let record: Record = serde_json::from_value(record).unwrap();
         let seen = record.seen("example.com");
-        assert_eq!(seen.value.content, "pending");
-        assert_eq!(
-            (seen.key.name.as_str(), seen.id.as_str()),
-            ("example.com", "7")
-        );
+        assert_eq!(seen.content, "pending");
+        assert_eq!((seen.name.as_str(), seen.id.as_str()), ("example.com", "7"));
     }
 }

@@ -48,7 +48,6 @@ impl Provider for Dnspod {
                 | Features::NEEDS_DEFAULT_LINE,
             max_values: MAX_VALUES,
             settle_ms: SETTLE_MS,
-            hosts: vec![HOST.to_owned()],
             ..Caps::of(RECORD_TYPES)
         }
     }

@@ -61,10 +61,7 @@ impl Unsigned<'_> {
             b"tc3_request".to_vec(),
             self.string_to_sign().into_bytes(),
         ];
-        HmacChain {
-            prefix: "TC3".to_owned(),
-            ..HmacChain::sha256(credential, steps)
-        }
+        HmacChain::sha256(credential, steps).prefixed("TC3")
     }
 
     /// The `authorization` header for a signature.

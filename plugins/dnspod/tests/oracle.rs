@@ -26,7 +26,7 @@ fn generated_requests_are_signed_as_the_official_sdk_signs_them() {
         };
         assert_eq!(unsigned.canonical_request(), vector.canonical_request);
 
-        let signature = vector.hmac(&unsigned.chain("key"));
+        let signature = vector.hmac(&unsigned.chain("secret"));
         let authorization = unsigned.authorization(&vector.key_id, &signature);
         assert_eq!(authorization, vector.authorization);
     }

@@ -31,10 +31,7 @@ impl Provider for Hetzner {
     fn describe() -> Caps {
         // No `comment`: the service has comments on records, not on sets, so they stay as they are. No
         // `atomic-rrset`: contents and TTL are changed by two actions.
-        Caps {
-            hosts: vec![HOST.to_owned()],
-            ..Caps::of(rrset::RECORD_TYPES)
-        }
+        Caps::of(rrset::RECORD_TYPES)
     }
 
     fn new(settings: EndpointSettings) -> Result<Self, Error> {

@@ -43,16 +43,25 @@ pub(crate) struct Account<'a> {
 impl Account<'_> {
     /// The zone of this name.
     pub(crate) fn zone(&self, name: &str) -> Result<Zone, Error> {
+        let id = match self.host.zone_handle() {
+            Some(id) => id.to_owned(),
+            None => self.zone_id(name)?,
+        };
+        Ok(Zone {
+            name: name.to_owned(),
+            id,
+        })
+    }
+
+    /// Looks up the id of a zone.
+    pub(crate) fn zone_id(&self, name: &str) -> Result<String, Error> {
         let mut offset = Some(0);
         while let Some(at) = offset {
             let page = self.zone_page(at, Some(name))?;
             // The service returns every zone whose name contains this one.
             let mut zones = page.zones.into_iter();
             if let Some(zone) = zones.find(|zone| without_dot(&zone.name) == name) {
-                return Ok(Zone {
-                    name: name.to_owned(),
-                    id: zone.id,
-                });
+                return Ok(zone.id);
             }
             offset = page.next;
         }

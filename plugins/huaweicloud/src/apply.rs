@@ -121,7 +121,7 @@ impl Work<'_> {
         let host: &dyn Host = self.account.host;
         host.log(Level::Debug, "changing a record set", &fields);
         match (plan, &change.after) {
-            (Plan::Settled(outcome), _) => Ok(*outcome),
+            (Plan::Settled(outcome), _) => Ok(outcome.clone()),
             (Plan::Create, Some(after)) => {
                 let mut created = self.account.create(&self.zone, after);
                 // The set that this one replaces, often deleted just before, takes a while to disappear.

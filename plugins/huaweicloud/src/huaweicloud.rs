@@ -45,7 +45,6 @@ impl Provider for HuaweiCloud {
             max_values: MAX_VALUES,
             changes_per_call: 100,
             settle_ms: SETTLE_MS,
-            hosts: vec![HOST.to_owned()],
             ..Caps::of(set::RECORD_TYPES)
         }
     }
@@ -72,6 +71,10 @@ impl Provider for HuaweiCloud {
             zones: zones.collect(),
             next: page.next.map(|offset| offset.to_string()),
         })
+    }
+
+    fn find_zone(&self, host: &dyn Host, zone: &str) -> Result<String, Error> {
+        self.account(host).zone_id(zone)
     }
 
     fn lines(&self, host: &dyn Host, _: &str) -> Result<Vec<DnsLine>, Error> {

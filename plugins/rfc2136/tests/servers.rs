@@ -608,7 +608,7 @@ async fn a_view_that_fails_fails_alone() {
 async fn it_says_what_it_can_do() {
     let caps = Rfc2136::describe();
     assert!(caps.record_types.contains(&"TXT".to_owned()));
-    assert_eq!((caps.hosts.len(), caps.settle_ms), (0, 0));
+    assert_eq!(caps.settle_ms, 0);
     for (bench, has_lines) in [(bench::bind().await, true), (bench::knot().await, false)] {
         let caps = bench.provider.caps();
         let lines = caps.features & Features::LINES;

@@ -38,7 +38,7 @@ impl<'a> Apply<'a> {
         zone: &'a str,
         changes: Vec<Change>,
     ) -> Each<Outcome> {
-        let zone_id = provider.zone_id(host, zone)?;
+        let zone_id = provider.zone_handle(host, zone)?;
         let mut apply = Self {
             provider,
             host,

@@ -127,10 +127,8 @@ impl Client {
             service: SERVICE,
         };
         let steps = scope.steps(unsigned.string_to_sign(&scope));
-        let signature = host.hmac(&HmacChain {
-            prefix: PREFIX.to_owned(),
-            ..HmacChain::sha256("secret-access-key", steps)
-        })?;
+        let signature =
+            host.hmac(&HmacChain::sha256("secret-access-key", steps).prefixed(PREFIX))?;
         let mut url = format!("{}{path}", self.endpoint.origin);
         if !query.is_empty() {
             url.push('?');

@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use crate::{
     apply::Apply,
-    client::{Client, Failure, HOST, NAMESPACE, lost},
+    client::{Client, Failure, NAMESPACE, lost},
     line::Place,
     list::{PAGE, Start, child, is_truncated, part},
     rrset::{RECORD_TYPES, RrSet, to_service},
@@ -62,7 +62,6 @@ impl Provider for Route53 {
             changes_per_call: 1_000,
             // Lists show changes at once, even before the service's name servers have them.
             settle_ms: 0,
-            hosts: vec![HOST.to_owned()],
             ..Caps::of(RECORD_TYPES)
         }
     }
@@ -96,6 +95,10 @@ impl Provider for Route53 {
                 .collect(),
             next,
         })
+    }
+
+    fn find_zone(&self, host: &dyn Host, zone: &str) -> Result<String, Error> {
+        self.zone_id(host, zone)
     }
 
     fn lines(&self, host: &dyn Host, _: &str) -> Result<Vec<DnsLine>, Error> {
@@ -147,14 +150,14 @@ impl Provider for Route53 {
     ) -> Result<RecordPage, Error> {
         let managed = |sets: Vec<RrSet>| sets.iter().filter_map(RrSet::set).collect();
         if let Some(name) = name {
-            let zone_id = self.zone_id(host, zone)?;
+            let zone_id = self.zone_handle(host, zone)?;
             let sets = self.name_sets(host, &zone_id, name)?;
             return Ok(RecordPage::whole(managed(sets)));
         }
         // A page starts at a position in the order of names, not at a number, so sets that are added or
         // deleted meanwhile do not shift the others.
         let (zone_id, start) = match cursor {
-            None => (self.zone_id(host, zone)?, None),
+            None => (self.zone_handle(host, zone)?, None),
             Some(cursor) => {
                 let (zone_id, start) = cursor
                     .split_once(' ')
@@ -170,6 +173,7 @@ impl Provider for Route53 {
         Ok(RecordPage {
             sets: managed(sets),
             next: next.map(|start| format!("{zone_id} {}", start.text())),
+            total: None,
         })
     }
 

@@ -146,10 +146,7 @@ mod tests {
         let host = TestHost::on_loopback()
             .credential("secret", "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY");
         let steps = scope.steps(request.string_to_sign(&scope));
-        let signature = host.hmac(&HmacChain {
-            prefix: PREFIX.to_owned(),
-            ..HmacChain::sha256("secret", steps)
-        });
+        let signature = host.hmac(&HmacChain::sha256("secret", steps).prefixed(PREFIX));
         request.authorization("AKIDEXAMPLE", &scope, &signature.unwrap())
     }
 

@@ -34,7 +34,6 @@ impl Provider for Minimal {
             max_values: 1,
             changes_per_call: 50,
             settle_ms: 0,
-            hosts: Vec::new(),
         }
     }
 
@@ -82,10 +81,9 @@ impl Provider for Minimal {
             extras: String::new(),
         };
         let asked_for = name.is_none_or(|name| name == zone);
-        Ok(RecordPage {
-            sets: asked_for.then_some(set).into_iter().collect(),
-            next: None,
-        })
+        Ok(RecordPage::whole(
+            asked_for.then_some(set).into_iter().collect(),
+        ))
     }
 
     fn normalize(

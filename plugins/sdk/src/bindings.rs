@@ -10,7 +10,7 @@
 )]
 
 wit_bindgen::generate!({
-    path: "../../wit/dns-0.1.0",
+    path: "wit/dns-0.2.0",
     world: "portolan:dns/dns-provider",
     generate_all,
     additional_derives: [PartialEq],
@@ -21,11 +21,30 @@ wit_bindgen::generate!({
 /// The world of migration policies.
 pub mod policy {
     wit_bindgen::generate!({
-        path: "../../wit/migration-0.1.0",
+        path: "wit/migration-0.2.0",
         world: "portolan:migration/migration-policy",
-        with: { "portolan:plugin/log@0.1.0": crate::bindings::portolan::plugin::log },
+        with: { "portolan:plugin/log@0.2.0": crate::bindings::portolan::plugin::log },
         additional_derives: [PartialEq],
         default_bindings_module: "portolan_plugin::bindings::policy",
+        pub_export_macro: true,
+    });
+}
+
+/// The world of providers with single records.
+pub mod records {
+    wit_bindgen::generate!({
+        path: "wit/records-0.2.0",
+        world: "portolan:records/records-provider",
+        with: {
+            "portolan:plugin/cache@0.2.0": crate::bindings::portolan::plugin::cache,
+            "portolan:plugin/clock@0.2.0": crate::bindings::portolan::plugin::clock,
+            "portolan:plugin/credentials@0.2.0": crate::bindings::portolan::plugin::credentials,
+            "portolan:plugin/http@0.2.0": crate::bindings::portolan::plugin::http,
+            "portolan:plugin/log@0.2.0": crate::bindings::portolan::plugin::log,
+            "portolan:plugin/settings@0.2.0": crate::bindings::portolan::plugin::settings,
+        },
+        additional_derives: [PartialEq],
+        default_bindings_module: "portolan_plugin::bindings::records",
         pub_export_macro: true,
     });
 }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::bindings::portolan::plugin::{clock, credentials, dns_message, http, log};
+use crate::bindings::portolan::plugin::{cache, clock, credentials, dns_message, http, log};
 
 pub use clock::Datetime as Clock;
-pub use credentials::{Algorithm, Error as CredentialError, HmacChain};
+use credentials::{Algorithm, Error as CredentialError, Hash, HmacChain, Part};
 pub use log::Level;
 
 /// The host of a plugin: the only way out of the sandbox.
@@ -24,6 +24,38 @@ pub trait Host {
     /// Computes a chain of HMACs that starts with a credential, which the plugin never sees.
     fn hmac(&self, chain: &HmacChain) -> Result<Vec<u8>, CredentialError>;
 
+    /// Sends a request with credentials in its query or body. Prefer [`crate::http::Request::send_parts`].
+    fn send_parts(&self, request: &http::PartsRequest) -> Result<http::Response, http::Error>;
+
+    /// Computes a plain hash of a text with credentials.
+    fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError>;
+
+    /// Signs with a credential that is a private key.
+    fn sign(
+        &self,
+        credential: &str,
+        algorithm: Algorithm,
+        data: &[u8],
+    ) -> Result<Vec<u8>, CredentialError>;
+
+    /// Whether the binding has this credential, or this token that has not expired.
+    fn holds(&self, credential: &str) -> bool;
+
+    /// Drops a token that the service no longer accepts.
+    fn forget(&self, token: &str);
+
+    /// What an earlier call has put into the cache, if it is still there.
+    fn cached(&self, key: &str) -> Option<String>;
+
+    /// Keeps up to 4 KiB for later calls.
+    fn cache(&self, key: &str, value: &str, ttl_seconds: u32);
+
+    /// What [`Provider::find_zone`](crate::Provider::find_zone) has returned for the zone of this call, if the host
+    /// knows it.
+    fn zone_handle(&self) -> Option<&str> {
+        None
+    }
+
     /// The time of day.
     fn now(&self) -> Clock;
 
@@ -36,7 +68,10 @@ pub trait Host {
 }
 
 /// The daemon that runs this plugin.
-pub struct Daemon;
+#[derive(Default)]
+pub struct Daemon {
+    pub(crate) zone_handle: Option<String>,
+}
 
 impl Host for Daemon {
     fn send(&self, request: &http::Request) -> Result<http::Response, http::Error> {
@@ -55,6 +90,43 @@ impl Host for Daemon {
         credentials::hmac(chain)
     }
 
+    fn send_parts(&self, request: &http::PartsRequest) -> Result<http::Response, http::Error> {
+        http::send_parts(request)
+    }
+
+    fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
+        credentials::digest(hash, message)
+    }
+
+    fn sign(
+        &self,
+        credential: &str,
+        algorithm: Algorithm,
+        data: &[u8],
+    ) -> Result<Vec<u8>, CredentialError> {
+        credentials::sign(credential, algorithm, data)
+    }
+
+    fn holds(&self, credential: &str) -> bool {
+        credentials::names().iter().any(|name| name == credential)
+    }
+
+    fn forget(&self, token: &str) {
+        credentials::forget(token);
+    }
+
+    fn cached(&self, key: &str) -> Option<String> {
+        cache::get(key)
+    }
+
+    fn cache(&self, key: &str, value: &str, ttl_seconds: u32) {
+        cache::put(key, value, ttl_seconds);
+    }
+
+    fn zone_handle(&self) -> Option<&str> {
+        self.zone_handle.as_deref()
+    }
+
     fn now(&self) -> Clock {
         clock::now()
     }
@@ -69,27 +141,5 @@ impl Host for Daemon {
             .map(|&(name, value)| (name.to_owned(), value.to_owned()))
             .collect();
         log::write(level, message, &fields);
-    }
-}
-
-impl HmacChain {
-    /// HMAC-SHA256 over these messages, one after the other. The credential is the key of the first.
-    pub fn sha256(credential: &str, steps: Vec<Vec<u8>>) -> Self {
-        Self {
-            credential: credential.to_owned(),
-            algorithm: Algorithm::HmacSha256,
-            prefix: String::new(),
-            suffix: String::new(),
-            steps,
-        }
-    }
-}
-
-impl From<CredentialError> for crate::dns::Error {
-    fn from(error: CredentialError) -> Self {
-        match error {
-            CredentialError::Denied(text) => Self::Denied(text),
-            CredentialError::Invalid(text) => Self::Invalid(text),
-        }
     }
 }

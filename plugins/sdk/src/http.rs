@@ -7,11 +7,13 @@
 use serde::{Serialize, de::DeserializeOwned};
 
 pub use crate::bindings::portolan::plugin::http::{
-    Error as SendError, Header, Method, Request as RawRequest, Response as RawResponse,
+    Error as SendError, Header, Method, PartsRequest, Request as RawRequest,
+    Response as RawResponse,
 };
 use crate::{
     Host,
     dns::{Error, Throttle},
+    single::{Failure, Refusal},
 };
 
 /// How much of a response body an error message quotes, in characters.
@@ -108,18 +110,35 @@ impl Request {
 
     /// Sends the request. Any response counts as success, whatever its status.
     pub fn send(&self, host: &dyn Host) -> Result<Response, Error> {
-        match host.send(&self.raw) {
-            Ok(raw) => Ok(Response {
-                raw,
-                effect: self.effect,
-            }),
+        Self::received(host.send(&self.raw), self.effect)
+    }
+
+    /// The same for a [`RecordsProvider`](crate::RecordsProvider).
+    pub fn fetch(&self, host: &dyn Host) -> Result<Response, Failure> {
+        let raw = host.send(&self.raw).map_err(Failure::NoResponse)?;
+        Ok(Response {
+            raw,
+            effect: self.effect,
+        })
+    }
+
+    /// Sends a request that the host puts together.
+    pub fn send_parts(
+        host: &dyn Host,
+        request: &PartsRequest,
+        effect: Effect,
+    ) -> Result<Response, Error> {
+        Self::received(host.send_parts(request), effect)
+    }
+
+    fn received(result: Result<RawResponse, SendError>, effect: Effect) -> Result<Response, Error> {
+        match result {
+            Ok(raw) => Ok(Response { raw, effect }),
             Err(SendError::Denied(text)) => Err(Error::Denied(text)),
             Err(SendError::Invalid(text)) => Err(Error::Invalid(text)),
             Err(SendError::NotSent(text)) => Err(Error::Transient(text)),
             // A limit can be hit before the request leaves or while its response arrives.
-            Err(SendError::Limit(text) | SendError::Interrupted(text)) => {
-                Err(self.effect.lost(text))
-            }
+            Err(SendError::Limit(text) | SendError::Interrupted(text)) => Err(effect.lost(text)),
         }
     }
 }
@@ -170,6 +189,15 @@ impl Response {
     pub fn retry_after_ms(&self) -> Option<u32> {
         let seconds: u32 = self.header("retry-after")?.trim().parse().ok()?;
         Some(seconds.saturating_mul(1000))
+    }
+
+    /// This response as the reason why a function of a [`RecordsProvider`](crate::RecordsProvider) fails.
+    pub fn refusal(&self, message: String) -> Refusal {
+        Refusal {
+            status: self.status(),
+            message,
+            retry_after: self.header("retry-after").map(str::to_owned),
+        }
     }
 
     /// The error for a throttled request, whatever its status.

@@ -13,13 +13,12 @@ const MAX_VALUES: u32 = (65_535 - 12) / 16;
 
 impl Caps {
     /// The capabilities of a plain provider of these record types: no features, sets as large as a DNS
-    /// message allows, 50 changes per call, reads that show a change at once, and no host.
+    /// message allows, 50 changes per call, and reads that show a change at once.
     ///
     /// ```
     /// # use portolan_plugin::dns::{Caps, Features};
     /// let caps = Caps {
     ///     features: Features::LINES,
-    ///     hosts: vec!["api.example.com".to_owned()],
     ///     ..Caps::of(["A", "AAAA"])
     /// };
     /// assert_eq!(caps.record_types, ["A", "AAAA"]);
@@ -34,7 +33,6 @@ impl Caps {
             max_values: MAX_VALUES,
             changes_per_call: 50,
             settle_ms: 0,
-            hosts: Vec::new(),
         }
     }
 }
@@ -42,7 +40,11 @@ impl Caps {
 impl RecordPage {
     /// A single page with all sets.
     pub fn whole(sets: Vec<RecordSet>) -> Self {
-        Self { sets, next: None }
+        Self {
+            sets,
+            next: None,
+            total: None,
+        }
     }
 }
 

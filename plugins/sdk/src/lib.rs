@@ -3,7 +3,8 @@
 //! A DNS provider plugin is a `cdylib` crate for `wasm32-wasip2` that contains three things: a type that
 //! implements [`Provider`], the line [`export_provider!`], and the line [`manifest!`], which embeds
 //! `manifest.json` where the daemon reads it without running the plugin. `examples/minimal.rs` is a
-//! complete plugin.
+//! complete plugin. For a service with the usual API of single records, [`RecordsProvider`] and
+//! [`export_records!`] are less work.
 //!
 //! A migration policy contains the same three things: a type that implements [`Policy`], the line
 //! [`export_policy!`], and the manifest. It is a pure function, so it has no host.
@@ -15,6 +16,8 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`dns`] | the types of the provider interface |
+//! | [`single`] | the types of the interface for single records |
+//! | [`credentials`] | texts with credentials in them, and signatures |
 //! | [`http`] | HTTP requests, and the errors that their failures become |
 //! | [`message`] | the same for DNS messages |
 //! | [`Endpoint`] | the address of an API |
@@ -25,12 +28,13 @@
 //! | [`content`] | the canonical spelling of record contents |
 //! | [`rdata`] | record types, and record contents as octets |
 //! | [`sets`] | checks and comparisons of record sets |
-//! | [`records`] | `read` and `apply` for services that manage single records |
+//! | [`records`] | `read` and `apply` for single records with weights, states or locks |
 //! | [`migration`] | the types of the policy interface, and helpers for making plans |
 
 #[doc(hidden)]
 pub mod bindings;
 pub mod content;
+pub mod credentials;
 mod endpoint;
 mod host;
 pub mod http;
@@ -44,14 +48,17 @@ pub mod pages;
 mod policy;
 mod provider;
 pub mod records;
+mod records_provider;
 pub mod sets;
 pub mod signing;
 #[cfg(feature = "testing")]
 pub mod testing;
 
 pub use bindings::exports::portolan::dns::provider as dns;
+pub use bindings::records::exports::portolan::records::records as single;
+pub use credentials::{Error as CredentialError, HmacChain};
 pub use endpoint::{Endpoint, EndpointSettings};
-pub use host::{Algorithm, Clock, CredentialError, Daemon, HmacChain, Host, Level};
+pub use host::{Clock, Daemon, Host, Level};
 pub use policy::Policy;
 #[doc(hidden)]
 pub use policy::{ExportedPolicy, policy};
@@ -59,3 +66,6 @@ pub use portolan_rdata as rdata;
 #[doc(hidden)]
 pub use provider::Exported;
 pub use provider::{Each, Provider, settings};
+#[doc(hidden)]
+pub use records_provider::ExportedRecords;
+pub use records_provider::RecordsProvider;

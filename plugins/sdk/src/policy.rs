@@ -9,7 +9,7 @@ use crate::{
     migration::{Budget, Description, Error, Plan, Snapshot},
 };
 
-/// A migration policy. `wit/migration-0.1.0/policy.wit` defines what each function promises.
+/// A migration policy. `wit/migration-0.2.0/policy.wit` defines what each function promises.
 ///
 /// Every call from the daemon runs in a fresh instance of the plugin, with a policy that is made from
 /// the settings for that call alone. The daemon refuses to load a policy that uses a clock, randomness

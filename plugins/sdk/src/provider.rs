@@ -7,14 +7,14 @@ use serde::de::DeserializeOwned;
 use crate::{
     Daemon, Host,
     bindings::{exports::portolan::dns::provider::Guest, portolan::plugin::settings as configured},
-    dns::{Caps, Change, DnsLine, Error, Outcome, RecordPage, RecordSet, ZonePage},
+    dns::{Caps, Change, DnsLine, Error, Outcome, RecordPage, RecordSet, ZonePage, ZoneRef},
     sets::{self, DEFAULT_LINE},
 };
 
 /// One result for each item, or one error for all of them.
 pub type Each<T> = Result<Vec<Result<T, Error>>, Error>;
 
-/// A DNS provider. `wit/dns-0.1.0/provider.wit` defines what each function promises.
+/// A DNS provider. `wit/dns-0.2.0/provider.wit` defines what each function promises.
 ///
 /// Every call from the daemon runs in a fresh instance of the plugin, with a provider that is made from
 /// the binding's settings for that call alone.
@@ -26,7 +26,7 @@ pub trait Provider: Sized {
     fn describe() -> Caps;
 
     /// Makes the provider for one call, or says what is wrong with the settings. The interface's
-    /// `validate` uses it, too, so it has no host.
+    /// `describe` uses it, too, so it has no host.
     fn new(settings: Self::Settings) -> Result<Self, Error>;
 
     /// The capabilities with these settings. Implement it if settings take some away.
@@ -36,6 +36,20 @@ pub trait Provider: Sized {
 
     /// Lists the account's zones.
     fn zones(&self, host: &dyn Host, cursor: Option<&str>) -> Result<ZonePage, Error>;
+
+    /// Looks up what requests need to address a zone, such as its id. Keep the default if the name is enough.
+    fn find_zone(&self, host: &dyn Host, zone: &str) -> Result<String, Error> {
+        let _ = (host, zone);
+        Ok(String::new())
+    }
+
+    /// The result of [`Provider::find_zone`] for the zone of this call. In the daemon, this takes no request.
+    fn zone_handle(&self, host: &dyn Host, zone: &str) -> Result<String, Error> {
+        match host.zone_handle() {
+            Some(handle) => Ok(handle.to_owned()),
+            None => self.find_zone(host, zone),
+        }
+    }
 
     /// Lists the lines that records of this zone can use. Keep the default for a provider without lines.
     fn lines(&self, host: &dyn Host, zone: &str) -> Result<Vec<DnsLine>, Error> {
@@ -70,6 +84,12 @@ pub trait Provider: Sized {
 
     /// Makes the changes.
     fn apply(&self, host: &dyn Host, zone: &str, changes: Vec<Change>) -> Each<Outcome>;
+
+    /// The state of the jobs that `apply` has returned. Keep the default if no change is ever pending.
+    fn poll(&self, host: &dyn Host, zone: &str, jobs: Vec<String>) -> Each<Outcome> {
+        let _ = (host, zone, jobs);
+        Err(Error::Unsupported("this provider has no jobs".to_owned()))
+    }
 }
 
 /// Makes a provider from its settings in JSON.
@@ -85,36 +105,51 @@ pub fn settings<P: Provider>(json: &str) -> Result<P, Error> {
 pub struct Exported<P>(PhantomData<P>);
 
 impl<P: Provider + 'static> Guest for Exported<P> {
-    fn describe() -> Caps {
-        bound::<P>().map_or_else(|_| P::describe(), |bound| bound.caps())
-    }
-
-    fn validate(text: String) -> Result<(), Error> {
-        settings::<P>(&text).map(drop)
+    fn describe() -> Result<Caps, Error> {
+        Ok(bound::<P>()?.caps())
     }
 
     fn zones(cursor: Option<String>) -> Result<ZonePage, Error> {
-        bound::<P>()?.zones(&Daemon, cursor.as_deref())
+        bound::<P>()?.zones(&Daemon::default(), cursor.as_deref())
     }
 
-    fn lines(zone: String) -> Result<Vec<DnsLine>, Error> {
-        bound::<P>()?.lines(&Daemon, &zone)
+    fn find_zone(name: String) -> Result<String, Error> {
+        bound::<P>()?.find_zone(&Daemon::default(), &name)
+    }
+
+    fn lines(zone: ZoneRef) -> Result<Vec<DnsLine>, Error> {
+        bound::<P>()?.lines(&host(zone.handle), &zone.name)
     }
 
     fn read(
-        zone: String,
+        zone: ZoneRef,
         name: Option<String>,
         cursor: Option<String>,
     ) -> Result<RecordPage, Error> {
-        bound::<P>()?.read(&Daemon, &zone, name.as_deref(), cursor.as_deref())
+        bound::<P>()?.read(
+            &host(zone.handle),
+            &zone.name,
+            name.as_deref(),
+            cursor.as_deref(),
+        )
     }
 
-    fn normalize(zone: String, wanted: Vec<RecordSet>) -> Each<RecordSet> {
-        bound::<P>()?.normalize(&Daemon, &zone, wanted)
+    fn normalize(zone: ZoneRef, wanted: Vec<RecordSet>) -> Each<RecordSet> {
+        bound::<P>()?.normalize(&host(zone.handle), &zone.name, wanted)
     }
 
-    fn apply(zone: String, changes: Vec<Change>) -> Each<Outcome> {
-        bound::<P>()?.apply(&Daemon, &zone, changes)
+    fn apply(zone: ZoneRef, changes: Vec<Change>) -> Each<Outcome> {
+        bound::<P>()?.apply(&host(zone.handle), &zone.name, changes)
+    }
+
+    fn poll(zone: ZoneRef, jobs: Vec<String>) -> Each<Outcome> {
+        bound::<P>()?.poll(&host(zone.handle), &zone.name, jobs)
+    }
+}
+
+fn host(handle: String) -> Daemon {
+    Daemon {
+        zone_handle: Some(handle),
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod changes;
 pub mod clusters;
+mod credentials;
 mod host;
 mod messages;
 

@@ -16,9 +16,9 @@ use serde_json::Value;
 use wasmparser::{ComponentExternalKind, Parser, Payload};
 
 /// The largest component that ships, in bytes.
-const MAX_BYTES: usize = 310_000;
+const MAX_BYTES: usize = 325_000;
 /// The same for providers that handle all record types.
-const MAX_BYTES_ALL_TYPES: usize = 370_000;
+const MAX_BYTES_ALL_TYPES: usize = 385_000;
 const ALL_TYPES: [&str; 5] = ["powerdns", "cloudflare", "hetzner", "rfc2136", "route53"];
 /// What every plugin may import: the parts of WASI that Rust's standard library uses. The daemon
 /// provides empty implementations.
@@ -32,14 +32,20 @@ struct Kind {
 }
 
 const PROVIDER: Kind = Kind {
-    world: "portolan:dns/dns-provider@0.1.0",
-    interface: "portolan:dns/provider@0.1.0",
+    world: "portolan:dns/dns-provider@0.2.0",
+    interface: "portolan:dns/provider@0.2.0",
     imports: &["portolan:plugin/"],
 };
 
+const RECORDS: Kind = Kind {
+    world: "portolan:records/records-provider@0.2.0",
+    interface: "portolan:records/records@0.2.0",
+    ..PROVIDER
+};
+
 const POLICY: Kind = Kind {
-    world: "portolan:migration/migration-policy@0.1.0",
-    interface: "portolan:migration/policy@0.1.0",
+    world: "portolan:migration/migration-policy@0.2.0",
+    interface: "portolan:migration/policy@0.2.0",
     imports: &["portolan:plugin/log@"],
 };
 
@@ -48,7 +54,7 @@ const SHIPPED: &[(&str, &Kind, &[&str])] = &[
     ("powerdns", &PROVIDER, &[]),
     ("alidns", &PROVIDER, &["alidns.aliyuncs.com"]),
     ("cloudflare", &PROVIDER, &["api.cloudflare.com"]),
-    ("digitalocean", &PROVIDER, &["api.digitalocean.com"]),
+    ("digitalocean", &RECORDS, &["api.digitalocean.com"]),
     ("dnspod", &PROVIDER, &["dnspod.tencentcloudapi.com"]),
     ("hetzner", &PROVIDER, &["api.hetzner.cloud"]),
     (

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use portolan_plugin::testing::TestHost;
-use portolan_plugin::{Algorithm, HmacChain, Host};
+use portolan_plugin::{HmacChain, Host};
 use serde::Deserialize;
 
 use crate::python::python;
@@ -90,21 +90,15 @@ impl Vector {
         self.path.split('/').skip(1).map(unescape).collect()
     }
 
-    /// A host's result for a chain of HMACs that begins with the secret half of the key.
+    /// A host's result for a chain of HMACs that begins with the secret half of the key, as the credential `secret`.
     pub fn hmac(&self, chain: &HmacChain) -> Vec<u8> {
-        let host = TestHost::on_loopback().credential(&chain.credential, &self.secret);
+        let host = TestHost::on_loopback().credential("secret", &self.secret);
         host.hmac(chain).unwrap()
     }
 
     /// The same for a chain with SHA-256 and a prefix before the secret.
     pub fn hmac_sha256(&self, prefix: &str, steps: Vec<Vec<u8>>) -> Vec<u8> {
-        self.hmac(&HmacChain {
-            credential: "secret".to_owned(),
-            algorithm: Algorithm::HmacSha256,
-            prefix: prefix.to_owned(),
-            suffix: String::new(),
-            steps,
-        })
+        self.hmac(&HmacChain::sha256("secret", steps).prefixed(prefix))
     }
 }
 

@@ -1,6 +1,8 @@
 //! A DNS provider for the service in service.py. wit/records.wit says what each function does.
 
-use exports::portolan::records::records::{DnsRecord, Failure, Guest, Page, Refusal, Service};
+use exports::portolan::records::records::{
+    DnsRecord, Failure, Guest, Objection, Page, Refusal, Service, ZoneRef,
+};
 use portolan::plugin::http::{self, Method, Request, Response};
 use portolan::plugin::settings;
 use serde::Deserialize;
@@ -21,6 +23,7 @@ impl Guest for Provider {
             lines: Vec::new(),
             needs_default_line: false,
             settle_ms: 0,
+            plain_txt: false,
         })
     }
 
@@ -28,31 +31,42 @@ impl Guest for Provider {
         Ok(get::<ApiZones>("/zones")?.zones)
     }
 
+    /// This becomes `zone.handle`. If your service has ids for zones, look the id up here.
+    fn find_zone(name: String) -> Result<String, Failure> {
+        Ok(name)
+    }
+
     fn list_records(
-        zone: String,
+        zone: ZoneRef,
         name: Option<String>,
         cursor: Option<String>,
     ) -> Result<Page, Failure> {
         let (name, page) = (name.unwrap_or_default(), cursor.as_deref().unwrap_or("1"));
-        let page: ApiPage = get(&format!("/zones/{zone}/records?name={name}&page={page}"))?;
+        let path = format!("/zones/{}/records?name={name}&page={page}", zone.handle);
+        let page: ApiPage = get(&path)?;
         Ok(Page {
             records: page.records.into_iter().map(from_api).collect(),
             next: page.next,
+            total: None,
         })
     }
 
-    fn add_record(zone: String, item: DnsRecord) -> Result<(), Failure> {
-        let path = format!("/zones/{zone}/records");
+    fn check_records(_items: Vec<DnsRecord>) -> Vec<Objection> {
+        Vec::new()
+    }
+
+    fn add_record(zone: ZoneRef, item: DnsRecord) -> Result<(), Failure> {
+        let path = format!("/zones/{}/records", zone.handle);
         call(Method::Post, &path, &to_api(&item)).map(drop)
     }
 
-    fn update_record(zone: String, item: DnsRecord) -> Result<(), Failure> {
-        let path = format!("/zones/{zone}/records/{}", item.id);
+    fn update_record(zone: ZoneRef, item: DnsRecord) -> Result<(), Failure> {
+        let path = format!("/zones/{}/records/{}", zone.handle, item.id);
         call(Method::Put, &path, &to_api(&item)).map(drop)
     }
 
-    fn delete_record(zone: String, item: DnsRecord) -> Result<(), Failure> {
-        let path = format!("/zones/{zone}/records/{}", item.id);
+    fn delete_record(zone: ZoneRef, item: DnsRecord) -> Result<(), Failure> {
+        let path = format!("/zones/{}/records/{}", zone.handle, item.id);
         call(Method::Delete, &path, "").map(drop)
     }
 }

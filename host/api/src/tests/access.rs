@@ -1,6 +1,7 @@
 //! Every route for every role, and how a client is refused.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::Response;
@@ -44,6 +45,7 @@ GET    /api/v1/plugins                                        reader operator ad
 GET    /api/v1/plugins/{name}                                 reader operator admin
 PUT    /api/v1/plugins/{name}                                 admin
 DELETE /api/v1/plugins/{name}                                 admin
+GET    /api/v1/plugins/{name}/log                             reader operator admin
 POST   /api/v1/plugins/{name}/accept                          admin
 POST   /api/v1/plugins/{name}/rollback                        admin
 GET    /api/v1/members                                        reader operator admin
@@ -70,6 +72,7 @@ GET    /api/v1/dns/providers/{name}                           reader operator ad
 PUT    /api/v1/dns/providers/{name}                           operator admin
 PATCH  /api/v1/dns/providers/{name}                           operator admin
 DELETE /api/v1/dns/providers/{name}                           operator admin
+POST   /api/v1/dns/providers/{name}/check                     operator admin
 DELETE /api/v1/dns/zones/{zone}                               operator admin
 GET    /api/v1/dns/zones/{zone}/records                       reader operator admin
 PUT    /api/v1/dns/zones/{zone}/records                       operator admin
@@ -427,6 +430,26 @@ async fn an_operator_sets_providers_but_grants_no_hosts() {
 }
 
 #[tokio::test]
+async fn a_guess_at_a_probe_is_in_the_audit() {
+    let daemon = Daemon::closed().await;
+    let reader = daemon.token("eve", "reader").await;
+    assert_eq!(daemon.status("a-guess", "GET", "/readyz", "").await, 200);
+    let audited = async {
+        loop {
+            let (_, page) = text(daemon.with(&reader, "GET", "/api/v1/audit", "").await).await;
+            if page.contains("/readyz") {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), audited)
+        .await
+        .unwrap();
+    daemon.member.shutdown().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_token_is_shown_once_and_every_change_is_in_the_audit() {
     let daemon = Daemon::closed().await;
     let admin = daemon.token("root", "admin").await;
@@ -479,10 +502,10 @@ async fn a_token_is_shown_once_and_every_change_is_in_the_audit() {
     ];
     let written = async {
         while audit().await.len() < wanted.len() {
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(std::time::Duration::from_secs(10), written)
+    tokio::time::timeout(Duration::from_secs(10), written)
         .await
         .expect("the audit is written");
     assert_eq!(audit().await, wanted);
@@ -524,7 +547,7 @@ async fn a_stream_ends_soon_after_its_token_is_revoked() {
     daemon.access.revoke_token("a").await.unwrap();
     // From here on, a minute takes a moment.
     tokio::time::pause();
-    let ended = tokio::time::timeout(std::time::Duration::from_secs(60), text(stream)).await;
+    let ended = tokio::time::timeout(Duration::from_secs(60), text(stream)).await;
     tokio::time::resume();
     ended.expect("the stream ends");
     daemon.member.shutdown().await.unwrap();

@@ -52,6 +52,12 @@ pub enum ProviderCommand {
         #[arg(long)]
         force: bool,
     },
+    /// Ask the service which zones the account has; fails if one of those that it is set up for is missing
+    Check {
+        /// The account
+        #[arg(value_name = "NAME", value_parser = BindingName::parse)]
+        name: BindingName,
+    },
     /// Delete an account
     Delete {
         /// The account
@@ -105,6 +111,7 @@ impl Run for ProviderCommand {
                     documents::set(session, &path(&name), force_query(force), given).await?;
                 session.done(&answer, format!("provider {name} is set"))
             }
+            Self::Check { name } => check(session, &name).await,
             Self::Delete { name, force } => {
                 let path = format!("{}{}", path(&name), force_query(force));
                 let answer = documents::delete(session, &path).await?;
@@ -125,6 +132,28 @@ impl Run for ProviderCommand {
                 })
             }
         }
+    }
+}
+
+async fn check(session: &Session, name: &BindingName) -> Result<(), ClientError> {
+    let answer = documents::post(session, &format!("{}/check", path(name))).await?;
+    session.show(&answer, || {
+        let mut rows = Vec::new();
+        for (field, state) in [
+            ("missing", "missing"),
+            ("served", "served"),
+            ("others", "not used"),
+        ] {
+            let zones: Vec<String> = answer.read(field)?;
+            rows.extend(zones.into_iter().map(|zone| [zone, state.to_owned()]));
+        }
+        Ok(table(["ZONE", "STATE"], rows, session.width()))
+    })?;
+    match answer.read::<Vec<String>>("missing")?.join(", ").as_str() {
+        "" => Ok(()),
+        missing => Err(ClientError::Failed(format!(
+            "the account of {name} does not have {missing}: create the zone at the service, or use other credentials"
+        ))),
     }
 }
 

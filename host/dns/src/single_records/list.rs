@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use super::service::{Record, RecordService};
-use crate::content::canonical;
+use super::service::{Description, Record, RecordService};
 use crate::names::{DomainName, ZoneName};
 use crate::provider::ProviderError;
 use crate::record::{RecordData, RecordKey, RecordSet, RecordValue};
+use crate::tally::Tally;
 
 /// The limits of one list, as the plugins' contract states them.
 const MAX_PAGES: usize = 10_000;
@@ -24,6 +24,7 @@ pub(super) struct Listed {
 /// Reads the whole list, or fails: what is missing from it would be taken for deleted.
 pub(super) async fn list(
     service: &impl RecordService,
+    description: &Description,
     zone: &ZoneName,
     name: Option<&DomainName>,
 ) -> Result<Listed, ProviderError> {
@@ -33,6 +34,7 @@ pub(super) async fn list(
         )))
     };
     let mut listed = Listed::default();
+    let mut tally = Tally::default();
     let (mut ids, mut cursors) = (HashSet::new(), HashSet::new());
     let (mut cursor, mut bytes) = (None, 0);
     for _ in 0..MAX_PAGES {
@@ -41,6 +43,13 @@ pub(super) async fn list(
         bytes += page.next.as_ref().map_or(0, String::len);
         if bytes > MAX_BYTES {
             return broken(&format!("has more than {} MiB", MAX_BYTES >> 20));
+        }
+        if let Err(reason) = tally.add(
+            page.records.len() + page.foreign,
+            page.total,
+            page.next.is_none(),
+        ) {
+            return broken(&reason);
         }
         listed.foreign += page.foreign;
         for mut record in page.records {
@@ -53,7 +62,7 @@ pub(super) async fn list(
                 continue;
             }
             // What has no canonical form was written by somebody else, and stays as it is.
-            if let Ok(content) = canonical(&record.key.rtype, &record.content) {
+            if let Ok(content) = description.stored(&record.key.rtype, &record.content) {
                 record.content = content;
             }
             listed

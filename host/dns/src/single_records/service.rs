@@ -24,8 +24,8 @@ pub struct Description {
     pub needs_default_line: bool,
     /// How long a list may still show the old state after a change.
     pub settle: Duration,
-    /// The hosts that it is reached at, unless the settings name others.
-    pub hosts: Vec<String>,
+    /// Whether it has TXT values as plain text.
+    pub plain_txt: bool,
 }
 
 /// One record.
@@ -37,7 +37,7 @@ pub struct Record {
     pub key: RecordKey,
     /// In seconds.
     pub ttl: u32,
-    /// In any spelling when it is listed, in canonical form when it is written.
+    /// In any spelling when it is listed, in canonical form or as plain text when it is written.
     pub content: String,
 }
 
@@ -48,6 +48,8 @@ pub struct Page {
     pub records: Vec<Record>,
     /// How many records were left out, because their keys are not valid.
     pub foreign: usize,
+    /// The number of records on all pages together, if the service reports it.
+    pub total: Option<u32>,
     /// The cursor of the next page.
     pub next: Option<String>,
 }
@@ -79,6 +81,9 @@ pub trait RecordService: Send + Sync {
         name: Option<&DomainName>,
         cursor: Option<&str>,
     ) -> Result<Page, ProviderError>;
+
+    /// For each record, why the service cannot store it; none if it can. Sends no request.
+    async fn objections(&self, records: &[Record]) -> Result<Vec<Option<String>>, ProviderError>;
 
     /// Changes one record.
     async fn write(&self, zone: &ZoneName, step: &Step) -> Result<(), ProviderError>;

@@ -89,8 +89,13 @@ impl RecordService for Service {
                 .cloned()
                 .collect(),
             foreign: 0,
+            total: None,
             next: (from + PAGE < state.records.len()).then(|| (from + PAGE).to_string()),
         }))
+    }
+
+    async fn objections(&self, records: &[Record]) -> Result<Vec<Option<String>>, ProviderError> {
+        Ok(vec![None; records.len()])
     }
 
     async fn write(&self, _zone: &ZoneName, step: &Step) -> Result<(), ProviderError> {
@@ -187,10 +192,34 @@ async fn a_list_that_shifts_or_has_no_end_is_not_believed() {
         provider.service.0.lock().page = Some(Page {
             records,
             foreign: 0,
+            total: None,
             next: Some("0".into()),
         });
         let error = provider.read(&zone(), None, None).await.unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_record_that_is_not_found_is_stale_only_if_it_is_gone() {
+    let read = [record(1, 600, 1)];
+    let change = Change {
+        key: key("www A"),
+        before: set_of(&read),
+        after: None,
+    };
+    let missing = ProviderError::NotFound("no such thing".into());
+    for (records, expected) in [
+        (vec![], Ok(Outcome::Stale)),
+        (read.to_vec(), Err(missing.clone())),
+    ] {
+        let state = State {
+            records,
+            fault: Some((1, missing.clone())),
+            ..State::default()
+        };
+        let provider = RecordSets::new(Service(Mutex::new(state)));
+        assert_eq!(provider.make(&zone(), &change, &read).await, expected);
     }
 }
 

@@ -20,6 +20,7 @@ pub(crate) struct Budget {
 
 #[derive(Default)]
 struct Spent {
+    signatures: u32,
     requests: u32,
     sent: usize,
     received: usize,
@@ -80,6 +81,19 @@ impl Budget {
         }
         spent.requests += 1;
         spent.sent += bytes;
+        Ok(())
+    }
+
+    /// Takes one signature from the budget. Signatures are for requests, and no scheme needs more than two for one.
+    pub(crate) fn signature(&self) -> Result<(), HttpError> {
+        let (mut spent, most) = (self.spent.lock(), self.requests.saturating_mul(2));
+        if spent.signatures >= most {
+            let text = format!(
+                "this call has used up its {most} signatures, two for each of its `requests`"
+            );
+            return Err(HttpError::Limit(text));
+        }
+        spent.signatures += 1;
         Ok(())
     }
 

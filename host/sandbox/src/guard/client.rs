@@ -15,7 +15,10 @@ use rustls::{
 };
 use rustls_platform_verifier::Verifier;
 
-use super::resolve::{GuardedResolver, Lookup};
+use super::{
+    resolve::{GuardedResolver, Lookup},
+    tape::Tape,
+};
 use crate::{Grants, SandboxOptions, SetupError};
 
 /// The user agent, if the plugin sets none.
@@ -30,6 +33,7 @@ pub(crate) struct ClientSetup {
     pub(crate) request: Duration,
     pub(crate) redirects: u32,
     pub(crate) server: String,
+    pub(crate) tape: OnceLock<Arc<Tape>>,
 }
 
 impl ClientSetup {
@@ -44,6 +48,7 @@ impl ClientSetup {
             request: Duration::from_millis(options.request_ms),
             redirects: options.redirects,
             server: options.server.clone(),
+            tape: OnceLock::new(),
         })
     }
 

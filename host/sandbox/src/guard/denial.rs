@@ -1,11 +1,10 @@
 //! Texts for denied requests: which plugin requested what, and the command that grants it.
 
+use portolan_credentials::CredentialError;
 use url::Url;
 
-use super::{
-    Budget, DnsError, Guard, HttpError, SignError, resolve::NotPublic, secrets::PlaceholderError,
-    target::origin,
-};
+use super::{Budget, DnsError, Guard, HttpError, resolve::NotPublic, target::origin};
+use crate::log::quoted;
 use crate::options::DEFAULT_SERVER;
 use crate::server::DnsServer;
 
@@ -32,10 +31,13 @@ impl Guard {
         Err(DnsError::Denied(denial))
     }
 
-    /// Logs a denial, and keeps it for the error of the call.
+    /// Keeps a denial for the error of the call, and logs the first one of each call.
     pub(super) fn denied(&self, budget: &Budget, what: &str, reason: &str) {
-        tracing::warn!(plugin = self.plugin, binding = self.grants.binding, %reason, "{what} denied");
-        budget.deny(reason);
+        let reason = quoted(reason);
+        if budget.denial().is_none() {
+            tracing::warn!(plugin = self.plugin, binding = self.grants.binding, %reason, "{what} denied");
+        }
+        budget.deny(&reason);
     }
 
     fn not_granted(&self, how: &str, origin: &str) -> String {
@@ -59,19 +61,18 @@ impl Guard {
     }
 
     /// Explains an unusable credential to the operator.
-    pub(super) fn explain(&self, error: PlaceholderError) -> SignError {
+    pub(super) fn explain(&self, error: &CredentialError) -> HttpError {
         match error {
-            PlaceholderError::Unclosed => SignError::Invalid(
-                "`{{` begins a credential's name, but `}}` is missing".to_owned(),
-            ),
-            PlaceholderError::Undeclared(name) => SignError::Denied(format!(
-                "plugin `{}` asked for the credential `{name}`, which its manifest does not declare \
-                 (it declares {:?}); this is the plugin's mistake",
-                self.plugin, self.declared
-            )),
-            PlaceholderError::NotHeld(name) => SignError::Denied(self.denial(
-                &format!("asked for the credential `{name}`, which the binding does not hold"),
+            CredentialError::Invalid(text) => HttpError::Invalid(text.clone()),
+            CredentialError::NotHeld(name) => HttpError::Denied(self.denial(
+                &error.to_string(),
                 &format!("set {} --credential-file {name}=FILE", self.grants.binding),
+            )),
+            CredentialError::Undeclared(_)
+            | CredentialError::OtherUse(..)
+            | CredentialError::NoToken(..) => HttpError::Denied(format!(
+                "plugin `{}` {error}; this is the plugin's mistake",
+                self.plugin
             )),
         }
     }

@@ -6,6 +6,7 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
+use portolan_credentials::Use;
 use portolan_tsig::{Algorithm, Dialogue, Expect, Fault, Key};
 use secrecy::ExposeSecret;
 use tokio::{
@@ -16,9 +17,8 @@ use tokio::{
 use url::Host;
 
 use super::{
-    Budget, Guard, HttpError, SignError,
+    Budget, Guard, HttpError,
     resolve::{NoAddress, addresses},
-    secrets,
 };
 use crate::server::DnsServer;
 
@@ -124,6 +124,11 @@ impl Guard {
         request: DnsRequest,
     ) -> Result<Vec<Vec<u8>>, DnsError> {
         budget.check()?;
+        if self.setup.tape.get().is_some() {
+            return Err(DnsError::Invalid(
+                "only HTTP can be recorded and replayed".to_owned(),
+            ));
+        }
         let given = &request.server;
         let server: DnsServer = given.parse().map_err(|reason| {
             DnsError::Invalid(format!(
@@ -157,13 +162,8 @@ impl Guard {
 
     fn key(&self, asked: &TsigKey) -> Result<Key, DnsError> {
         let name = &asked.credential;
-        let secret =
-            secrets::find(name, &self.declared, &self.grants.credentials).map_err(|error| {
-                match self.explain(error) {
-                    SignError::Denied(text) => DnsError::Denied(text),
-                    SignError::Invalid(text) => DnsError::Invalid(text),
-                }
-            })?;
+        let secret = self.credentials.value(name, Use::Hmac);
+        let secret = secret.map_err(|error| self.explain(&error))?;
         Key::new(&asked.name, asked.algorithm, secret.expose_secret())
             .map_err(|error| DnsError::Invalid(format!("the credential `{name}`: {error}")))
     }

@@ -1,22 +1,60 @@
 //! Requests and responses that pass through the guard, and the errors for those that may not.
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header::LOCATION};
-use url::Url;
+use http::{HeaderName, HeaderValue, Method, StatusCode};
+use portolan_credentials::Part;
+use url::{Position, Url};
+
+/// The most headers of a request. Common servers take no more.
+pub(super) const MOST_HEADERS: usize = 100;
 
 /// A request from a plugin.
 pub(crate) struct Request {
     pub(crate) method: Method,
-    pub(crate) url: String,
-    pub(crate) headers: Vec<(String, Vec<u8>)>,
-    pub(crate) body: Bytes,
+    pub(crate) url: Vec<Part>,
+    pub(crate) headers: Vec<(String, Vec<Part>)>,
+    pub(crate) body: Vec<Part>,
+}
+
+impl Request {
+    /// A request that has credentials only as `{{name}}` in its headers.
+    pub(crate) fn plain<'a>(
+        method: Method,
+        url: String,
+        headers: impl Iterator<Item = (&'a str, &'a [u8])>,
+        body: Vec<u8>,
+    ) -> Result<Self, HttpError> {
+        let header = |(name, value): (&str, _)| match Part::of_template(value) {
+            Ok(parts) => Ok((name.to_owned(), parts)),
+            Err(error) => Err(HttpError::Invalid(format!("header `{name}`: {error}"))),
+        };
+        Ok(Self {
+            method,
+            url: vec![Part::Plain(url.into())],
+            // One too many is enough for the guard to refuse them.
+            headers: headers
+                .take(MOST_HEADERS + 1)
+                .map(header)
+                .collect::<Result<_, _>>()?,
+            body: vec![Part::Plain(body)],
+        })
+    }
+
+    /// The names of the credentials in it.
+    pub(super) fn credentials(&self) -> impl Iterator<Item = &str> {
+        let headers = self.headers.iter().flat_map(|(_, value)| value);
+        headers
+            .chain(&self.url)
+            .chain(&self.body)
+            .flat_map(Part::credentials)
+    }
 }
 
 /// A response for a plugin: complete, with the binding's credentials masked.
 #[derive(Debug)]
 pub(crate) struct Response {
     pub(crate) status: StatusCode,
-    pub(crate) headers: HeaderMap,
+    pub(crate) headers: Vec<portolan_credentials::Header>,
     pub(crate) body: Vec<u8>,
 }
 
@@ -24,8 +62,8 @@ impl Response {
     /// The target of the redirect, if this is one.
     pub(super) fn redirection(&self) -> Option<String> {
         let redirects = matches!(self.status.as_u16(), 301 | 302 | 303 | 307 | 308);
-        let location = self.headers.get(LOCATION)?.to_str().ok()?;
-        redirects.then(|| location.to_owned())
+        let (_, location) = self.headers.iter().find(|(name, _)| name == "location")?;
+        redirects.then(|| String::from_utf8_lossy(location).into_owned())
     }
 }
 
@@ -35,6 +73,8 @@ pub(super) struct Leg {
     pub(super) url: Url,
     pub(super) headers: Vec<Header>,
     pub(super) body: Bytes,
+    /// The body contains a credential, so it is sent only to the original origin.
+    pub(super) is_body_secret: bool,
 }
 
 pub(super) struct Header {
@@ -45,6 +85,11 @@ pub(super) struct Header {
 }
 
 impl Leg {
+    /// The URL without its query, which may have a credential.
+    pub(super) fn target(&self) -> &str {
+        &self.url[..Position::AfterPath]
+    }
+
     /// The approximate size on the wire, in bytes.
     pub(super) fn size(&self) -> usize {
         let headers: usize = self
@@ -68,6 +113,17 @@ pub(crate) enum HttpError {
 }
 
 impl HttpError {
+    /// The same error with another text.
+    pub(super) fn map(mut self, change: impl FnOnce(&str) -> String) -> Self {
+        let (Self::Denied(text)
+        | Self::Invalid(text)
+        | Self::Limit(text)
+        | Self::NotSent(text)
+        | Self::Interrupted(text)) = &mut self;
+        *text = change(text);
+        self
+    }
+
     pub(super) fn kind(&self) -> &'static str {
         match self {
             HttpError::Denied(_) => "denied",
@@ -77,11 +133,4 @@ impl HttpError {
             HttpError::Interrupted(_) => "interrupted",
         }
     }
-}
-
-/// Why there is no signature; `portolan:plugin/credentials.error`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum SignError {
-    Denied(String),
-    Invalid(String),
 }

@@ -21,7 +21,8 @@ impl Guard {
         })?;
         self.check(&url, Some(&leg.url))?;
         let mut headers = leg.headers;
-        if url.origin() != leg.url.origin() {
+        let is_elsewhere = url.origin() != leg.url.origin();
+        if is_elsewhere {
             headers.retain(|header| !header.secret);
         }
         let rewrites = match status {
@@ -36,13 +37,20 @@ impl Guard {
                 url,
                 headers,
                 body: Bytes::new(),
+                is_body_secret: false,
             });
         }
+        if is_elsewhere && leg.is_body_secret {
+            return Err(HttpError::Interrupted(format!(
+                "{} redirects to {}, but a body with a credential goes only where it was sent",
+                origin(&leg.url),
+                origin(&url)
+            )));
+        }
         Ok(Leg {
-            method: leg.method,
             url,
             headers,
-            body: leg.body,
+            ..leg
         })
     }
 }

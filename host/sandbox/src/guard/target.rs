@@ -39,3 +39,9 @@ pub(super) fn exact_url(text: &str) -> Result<Url, HttpError> {
     }
     Ok(url)
 }
+
+/// The URL that the guard would send a request to, if this grant lets it.
+#[cfg(feature = "fuzzing")]
+pub fn admitted_url(text: &str, grant: &crate::HostGrant) -> Option<Url> {
+    exact_url(text).ok().filter(|url| grant.covers(url))
+}

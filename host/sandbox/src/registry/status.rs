@@ -159,7 +159,7 @@ impl PluginStatus {
             digest: known.map(|known| known.digest.clone()),
             signed_by: None,
             size: known.map(|known| known.size),
-            kind: known.map(|known| known.kind),
+            kind: known.map(|known| known.kind()),
             world: manifest.map(|m| m.world.clone()),
             state,
             compiling_ms: compiling.map(|it| millis(it.since.elapsed())),

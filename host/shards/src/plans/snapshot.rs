@@ -145,7 +145,7 @@ fn nodes(cluster: &Cluster, around: &Surroundings<'_>) -> Vec<policy::Node> {
         let load = around.sample.first.get(&node.id);
         policy::Node {
             id: node.id.to_string(),
-            shard: u32::try_from(index).unwrap_or(u32::MAX),
+            shard: cluster.shards[index].id,
             role: match node.role {
                 Role::Master => policy::Role::Master,
                 Role::Slave => policy::Role::Replica,

@@ -37,11 +37,8 @@ impl Steering {
     }
 }
 
-/// Calls the two functions that must not send requests.
 async fn try_account(version: &Plugin, account: Account) -> Result<(), String> {
     let provider = connect_to(version, account).map_err(|error| error.to_string())?;
-    let described = provider.describe().await;
-    described.map_err(|error| error.to_string())?;
     let valid = provider.validate().await;
     valid.map_err(|error| error.to_string())
 }

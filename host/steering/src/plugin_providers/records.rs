@@ -15,17 +15,13 @@ use super::{nonsense, reading, writing};
 
 /// The provider of one binding; none if the plugin is of another world.
 pub(super) fn connect(plugin: &Plugin, grants: &Arc<Grants>) -> Option<Arc<dyn DnsProvider>> {
-    let hosts = plugin.manifest().hosts.iter();
     Some(Arc::new(RecordSets::new(PluginRecords {
         plugin: plugin.records(grants)?,
-        hosts: hosts.map(ToString::to_string).collect(),
     })))
 }
 
 struct PluginRecords {
     plugin: RecordsPlugin,
-    /// Those that its manifest asks for.
-    hosts: Vec<String>,
 }
 
 #[async_trait]
@@ -42,7 +38,7 @@ impl RecordService for PluginRecords {
             lines: parse_all(&service.lines, LineCode::parse)?,
             needs_default_line: service.needs_default_line,
             settle: Duration::from_millis(service.settle_ms.into()),
-            hosts: self.hosts.clone(),
+            plain_txt: service.plain_txt,
         })
     }
 
@@ -66,7 +62,13 @@ impl RecordService for PluginRecords {
             foreign: listed - records.len(),
             records,
             next: page.next,
+            total: page.total,
         })
+    }
+
+    async fn objections(&self, records: &[Record]) -> Result<Vec<Option<String>>, ProviderError> {
+        let records = records.iter().map(to_plugin).collect();
+        self.plugin.check_records(records).await.map_err(reading)
     }
 
     async fn write(&self, zone: &ZoneName, step: &Step) -> Result<(), ProviderError> {

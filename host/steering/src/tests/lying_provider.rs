@@ -1,7 +1,7 @@
 //! A provider that makes things up is noticed, and the harm stays limited.
 
 use portolan_dns::fixtures::{data, set};
-use portolan_dns::twin::Lie;
+use portolan_dns::twin::{Lie, ReadFault};
 
 use super::fixtures::{Rig, eventually};
 use crate::status::{TroubleKind, ZoneState};
@@ -49,6 +49,22 @@ async fn is_refused(rig: &Rig, reason: &str) {
 async fn sets_of_another_zone_are_not_taken_for_this_one() {
     let rig = lied_to(|rig| rig.twin.lie(Lie::ReadsAnotherZone)).await;
     is_refused(&rig, "as a part of it").await;
+}
+
+#[tokio::test]
+async fn a_list_that_is_shorter_than_its_total_is_not_believed() {
+    let rig = lied_to(|rig| rig.twin.lie(Lie::EndsEarly)).await;
+    is_refused(&rig, "has 0 entries, but the service reports 2").await;
+}
+
+#[tokio::test]
+async fn one_read_without_any_owned_set_is_not_believed() {
+    let rig = lied_to(|rig| rig.twin.fail_read_after(0, ReadFault::Empty)).await;
+    let work = rig.work();
+    rig.in_sync().await;
+    work.stop().await;
+    assert_eq!(rig.at("ftp A"), Some(data(300, FTP.1)));
+    assert_eq!(rig.twin.repeated(), [], "nothing was created again");
 }
 
 #[tokio::test]

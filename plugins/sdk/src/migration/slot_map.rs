@@ -205,10 +205,10 @@ impl<'a> SlotMap<'a> {
     }
 
     fn reachable_master(&self, shard: usize) -> Result<&'a Node, Obstacle> {
-        let index = self.shards()[shard].index;
+        let (id, index) = (self.shards()[shard].id, self.shards()[shard].index);
         let masters = self.snapshot.nodes.iter();
         let mut masters =
-            masters.filter(|node| node.shard == index && matches!(node.role, Role::Master));
+            masters.filter(|node| node.shard == id && matches!(node.role, Role::Master));
         masters.find(|node| node.reachable).ok_or_else(|| Obstacle {
             code: "unreachable",
             text: format!("the master of shard {index} cannot be reached"),

@@ -177,4 +177,5 @@ fn order(changes: &[Change]) -> Vec<usize> {
 }
 
 #[cfg(test)]
+#[cfg(feature = "testing")]
 mod tests;

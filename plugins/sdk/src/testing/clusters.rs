@@ -63,7 +63,7 @@ pub fn cluster(slots: &[&[SlotRange]]) -> Snapshot {
 pub fn master(index: u32) -> Node {
     Node {
         id: format!("node-{index}"),
-        shard: index,
+        shard: 100 + u64::from(index),
         role: Role::Master,
         reachable: true,
         lag: None,
@@ -154,13 +154,8 @@ pub fn sound(snapshot: &Snapshot, budget: &Budget, plan: &Plan) -> Result<(), St
             return fail("goes to a draining shard".to_owned());
         }
         for shard in [proposed.from_shard, proposed.to_shard] {
-            let index = snapshot
-                .shards
-                .iter()
-                .find(|s| s.id == shard)
-                .map(|s| s.index);
             let reachable = snapshot.nodes.iter().any(|node| {
-                Some(node.shard) == index && matches!(node.role, Role::Master) && node.reachable
+                node.shard == shard && matches!(node.role, Role::Master) && node.reachable
             });
             if !reachable {
                 return fail(format!("the master of shard {shard} cannot be reached"));

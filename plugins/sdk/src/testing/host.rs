@@ -5,18 +5,21 @@ use std::{
     collections::BTreeMap,
     io::{Read, Write},
     net::TcpStream,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
-use hmac::{Hmac, Mac};
+use portolan_credentials::{self as held, Credentials, Use};
 use portolan_tsig::Expect;
-use sha1::Sha1;
-use sha2::Sha256;
+use serde_json::Value;
 
-use super::messages::{TIMEOUT, converse};
+use super::{
+    credentials as convert,
+    messages::{TIMEOUT, converse},
+};
 use crate::{
-    Algorithm, Clock, CredentialError, HmacChain, Host, Level,
-    http::{Header, Method, RawRequest, RawResponse, SendError},
+    Clock, CredentialError, HmacChain, Host, Level,
+    credentials::{Algorithm, Hash, Part},
+    http::{Header, Method, PartsRequest, RawRequest, RawResponse, SendError},
     message::{MessageError, Request as Message},
 };
 
@@ -28,11 +31,15 @@ type Transport = dyn Fn(&RawRequest) -> Result<RawResponse, SendError>;
 /// A host that answers requests from a function or from a server on loopback, holds credentials, and has
 /// a clock. Only the test and pauses move the clock, apart from one nanosecond at each reading.
 ///
-/// It inserts credentials into headers and computes HMAC chains as the daemon does, and records every
+/// It inserts credentials, signs and keeps tokens with the daemon's own code, and records every
 /// request as it was sent. DNS messages always go to a server on loopback, with the real time.
 pub struct TestHost {
     transport: Box<Transport>,
-    credentials: BTreeMap<String, String>,
+    credentials: Credentials,
+    /// Stands for 1970, in the lifetimes of tokens.
+    epoch: Instant,
+    /// Values, with the second in which they expire.
+    cache: RefCell<BTreeMap<String, (String, u64)>>,
     now: RefCell<Clock>,
     requests: RefCell<Vec<RawRequest>>,
     messages: RefCell<Vec<Message>>,
@@ -46,7 +53,9 @@ impl TestHost {
     ) -> Self {
         Self {
             transport: Box::new(transport),
-            credentials: BTreeMap::new(),
+            credentials: Credentials::default(),
+            epoch: Instant::now(),
+            cache: RefCell::default(),
             now: RefCell::new(Clock {
                 seconds: 1_700_000_000,
                 nanoseconds: 0,
@@ -73,10 +82,21 @@ impl TestHost {
         Self::new(exchange)
     }
 
+    /// Declares the credentials of a manifest, with their uses and tokens. Call it before [`Self::credential`].
+    ///
+    /// # Errors
+    /// What is wrong with them.
+    pub fn manifest(mut self, manifest: &str) -> serde_json::Result<Self> {
+        let manifest: Value = serde_json::from_str(manifest)?;
+        let asks = serde_json::from_value(manifest["credentials"].clone())?;
+        self.credentials = Credentials::new(asks, BTreeMap::new());
+        Ok(self)
+    }
+
     /// Gives the binding a credential.
     #[must_use]
     pub fn credential(mut self, name: &str, value: &str) -> Self {
-        self.credentials.insert(name.to_owned(), value.to_owned());
+        self.credentials.give(name, value);
         self
     }
 
@@ -106,43 +126,79 @@ impl TestHost {
     fn converse(&self, request: &Message, expect: Expect) -> Result<Vec<Vec<u8>>, MessageError> {
         self.messages.borrow_mut().push(request.clone());
         let tsig = request.tsig.as_ref();
-        let secret = tsig.and_then(|tsig| self.credentials.get(&tsig.credential));
-        converse(request, secret.map(String::as_str), expect)
+        let key = tsig.map(|tsig| held::Part::Secret(tsig.credential.clone(), held::Encoding::Raw));
+        let secret = key.and_then(|key| self.text(&[key], Use::Hmac).ok());
+        converse(request, secret.as_deref(), expect)
     }
 
-    fn fill_in(&self, header: &Header) -> Result<Header, SendError> {
-        let (name, template) = header;
-        let mut value = String::new();
-        let mut rest = template.as_str();
-        while let Some((before, (credential, after))) = rest
-            .split_once("{{")
-            .and_then(|(before, after)| Some((before, after.split_once("}}")?)))
-        {
-            let secret = self.credentials.get(credential).ok_or_else(|| {
-                SendError::Denied(format!("the binding holds no credential `{credential}`"))
-            })?;
-            value.push_str(before);
-            value.push_str(secret);
-            rest = after;
+    fn instant(&self) -> Instant {
+        self.epoch + Duration::from_secs(self.now.borrow().seconds)
+    }
+
+    fn text(&self, parts: &[held::Part], place: Use) -> Result<String, SendError> {
+        Ok(String::from_utf8_lossy(&self.credentials.join(parts, place)?).into_owned())
+    }
+
+    /// Sends a request that has its credentials, which were in these parts.
+    fn transport(
+        &self,
+        request: RawRequest,
+        parts: &[held::Part],
+    ) -> Result<RawResponse, SendError> {
+        self.requests.borrow_mut().push(request.clone());
+        let RawResponse {
+            status,
+            headers,
+            mut body,
+        } = (self.transport)(&request)?;
+        if status == 401 {
+            parts
+                .iter()
+                .flat_map(held::Part::credentials)
+                .for_each(|token| self.forget(token));
         }
-        value.push_str(rest);
-        Ok((name.clone(), value))
+        let headers = headers
+            .into_iter()
+            .map(|(name, value)| (name, value.into()));
+        let mut headers: Vec<held::Header> = headers.collect();
+        self.credentials
+            .take_tokens(&mut headers, &mut body, self.instant());
+        let text = |(name, value)| Some((name, String::from_utf8(value).ok()?));
+        let headers = headers.into_iter().filter_map(text).collect();
+        Ok(RawResponse {
+            status,
+            headers,
+            body,
+        })
     }
 }
 
 impl Host for TestHost {
     fn send(&self, request: &RawRequest) -> Result<RawResponse, SendError> {
-        let headers = request
-            .headers
-            .iter()
-            .map(|header| self.fill_in(header))
-            .collect::<Result<_, _>>()?;
-        let request = RawRequest {
-            headers,
-            ..request.clone()
+        let (mut request, mut all) = (request.clone(), Vec::new());
+        for (_, value) in &mut request.headers {
+            let parts = held::Part::of_template(value.as_bytes()).map_err(SendError::Invalid)?;
+            *value = self.text(&parts, Use::Header)?;
+            all.extend(parts);
+        }
+        self.transport(request, &all)
+    }
+
+    fn send_parts(&self, request: &PartsRequest) -> Result<RawResponse, SendError> {
+        let [url, body] = [&request.url, &request.body].map(|it| convert::parts(it.clone()));
+        let mut filled = RawRequest {
+            method: request.method,
+            url: self.text(&url, Use::Query)?,
+            headers: Vec::new(),
+            body: self.credentials.join(&body, Use::Body)?.to_vec(),
         };
-        self.requests.borrow_mut().push(request.clone());
-        (self.transport)(&request)
+        let mut all = [url, body].concat();
+        for (name, value) in request.headers.clone() {
+            let parts = convert::parts(value);
+            filled.headers.push((name, self.text(&parts, Use::Header)?));
+            all.extend(parts);
+        }
+        self.transport(filled, &all)
     }
 
     fn exchange(&self, request: &Message) -> Result<Vec<u8>, MessageError> {
@@ -157,20 +213,41 @@ impl Host for TestHost {
     }
 
     fn hmac(&self, chain: &HmacChain) -> Result<Vec<u8>, CredentialError> {
-        let secret = self.credentials.get(&chain.credential).ok_or_else(|| {
-            CredentialError::Denied(format!(
-                "the binding holds no credential `{}`",
-                chain.credential
-            ))
-        })?;
-        let first = format!("{}{secret}{}", chain.prefix, chain.suffix).into_bytes();
-        Ok(chain
-            .steps
+        Ok(self.credentials.hmac(&convert::chain(chain.clone()))?)
+    }
+
+    fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
+        let message = convert::parts(message.to_vec());
+        Ok(self.credentials.digest(convert::hash(hash), &message)?)
+    }
+
+    fn sign(&self, name: &str, kind: Algorithm, data: &[u8]) -> Result<Vec<u8>, CredentialError> {
+        Ok(self
+            .credentials
+            .sign(name, convert::algorithm(kind), data)?)
+    }
+
+    fn holds(&self, credential: &str) -> bool {
+        self.credentials
+            .names(self.instant())
             .iter()
-            .fold(first, |key, step| match chain.algorithm {
-                Algorithm::HmacSha1 => mac::<Hmac<Sha1>>(&key, step),
-                Algorithm::HmacSha256 => mac::<Hmac<Sha256>>(&key, step),
-            }))
+            .any(|name| name == credential)
+    }
+
+    fn forget(&self, token: &str) {
+        self.credentials.forget(token, self.instant());
+    }
+
+    fn cached(&self, key: &str) -> Option<String> {
+        let (value, until) = self.cache.borrow().get(key)?.clone();
+        (self.now.borrow().seconds < until).then_some(value)
+    }
+
+    fn cache(&self, key: &str, value: &str, ttl_seconds: u32) {
+        let until = self.now.borrow().seconds + u64::from(ttl_seconds);
+        self.cache
+            .borrow_mut()
+            .insert(key.to_owned(), (value.to_owned(), until));
     }
 
     fn now(&self) -> Clock {
@@ -192,13 +269,6 @@ impl Host for TestHost {
             .borrow_mut()
             .push(format!("{level:?} {message} {fields:?}"));
     }
-}
-
-fn mac<M: Mac + hmac::digest::KeyInit>(key: &[u8], message: &[u8]) -> Vec<u8> {
-    #[expect(clippy::expect_used, reason = "an HMAC takes a key of any length")]
-    let mut mac = <M as Mac>::new_from_slice(key).expect("any key length");
-    mac.update(message);
-    mac.finalize().into_bytes().to_vec()
 }
 
 /// One request over one connection, which the server closes at the end of its reply.
@@ -258,5 +328,39 @@ fn parse(reply: &[u8]) -> Option<RawResponse> {
             headers,
             body,
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::credentials::Encoding;
+
+    #[test]
+    fn a_login_can_be_tested_natively() {
+        let manifest = r#"{"credentials": [
+            {"name": "password", "uses": ["body"]},
+            {"name": "session", "token": {"from": {"json": "/token"}}}
+        ]}"#;
+        let host = TestHost::answering(200, &[], r#"{"token": "t-1"}"#);
+        let host = host
+            .manifest(manifest)
+            .unwrap()
+            .credential("password", "a b");
+        let login = PartsRequest {
+            method: Method::Post,
+            url: vec!["https://api.example/login".into()],
+            headers: Vec::new(),
+            body: vec!["p=".into(), Part::secret("password", Encoding::Form)],
+        };
+        assert_eq!(
+            host.send_parts(&login).unwrap().body,
+            br#"{"token":"[masked]"}"#
+        );
+        assert_eq!(host.requests()[0].body, b"p=a%20b");
+        host.cache("account", "7", 60);
+        assert!(host.holds("session") && host.cached("account").is_some());
+        host.sleep(Duration::from_secs(300));
+        assert!(!host.holds("session") && host.cached("account").is_none());
     }
 }

@@ -4,7 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::thread;
 use std::time::Duration;
 
-use portolan_plugin::http::{Method, RawRequest, RawResponse, SendError};
+use portolan_plugin::credentials::{Algorithm, Hash, Part};
+use portolan_plugin::http::{Method, PartsRequest, RawRequest, RawResponse, SendError};
 use portolan_plugin::message::{MessageError, Request as Message};
 use portolan_plugin::testing::TestHost;
 use portolan_plugin::{Clock, CredentialError, HmacChain, Host, Level};
@@ -78,8 +79,7 @@ impl Drop for Between<'_> {
 
 impl Host for Between<'_> {
     fn send(&self, request: &RawRequest) -> Result<RawResponse, SendError> {
-        let is_write = !matches!(request.method, Method::Get | Method::Head);
-        self.around(is_write, || self.host.send(request))
+        self.around(is_write(request.method), || self.host.send(request))
     }
 
     fn exchange(&self, request: &Message) -> Result<Vec<u8>, MessageError> {
@@ -95,6 +95,39 @@ impl Host for Between<'_> {
         self.host.hmac(chain)
     }
 
+    fn send_parts(&self, request: &PartsRequest) -> Result<RawResponse, SendError> {
+        self.around(is_write(request.method), || self.host.send_parts(request))
+    }
+
+    fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
+        self.host.digest(hash, message)
+    }
+
+    fn sign(
+        &self,
+        credential: &str,
+        algorithm: Algorithm,
+        data: &[u8],
+    ) -> Result<Vec<u8>, CredentialError> {
+        self.host.sign(credential, algorithm, data)
+    }
+
+    fn holds(&self, credential: &str) -> bool {
+        self.host.holds(credential)
+    }
+
+    fn forget(&self, token: &str) {
+        self.host.forget(token);
+    }
+
+    fn cached(&self, key: &str) -> Option<String> {
+        self.host.cached(key)
+    }
+
+    fn cache(&self, key: &str, value: &str, ttl_seconds: u32) {
+        self.host.cache(key, value, ttl_seconds);
+    }
+
     fn now(&self) -> Clock {
         self.host.now()
     }
@@ -106,4 +139,8 @@ impl Host for Between<'_> {
     fn log(&self, level: Level, message: &str, fields: &[(&str, &str)]) {
         self.host.log(level, message, fields);
     }
+}
+
+fn is_write(method: Method) -> bool {
+    !matches!(method, Method::Get | Method::Head)
 }

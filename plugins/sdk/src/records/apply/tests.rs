@@ -1,46 +1,13 @@
 //! `apply` with a service that is a list in memory.
 
-use std::{cell::RefCell, time::Duration};
+use std::cell::RefCell;
 
 use super::*;
 use crate::{
-    Clock, CredentialError, HmacChain, Provider,
+    Provider,
     dns::{Caps, RecordKey, RecordPage, RecordSet, RecordValue, Throttle, ZonePage},
-    http::{RawRequest, RawResponse, SendError},
-    message::{MessageError, Request as Message},
+    testing::TestHost,
 };
-
-/// A host that is never used: the service below needs none.
-struct Nothing;
-
-impl Host for Nothing {
-    fn send(&self, _: &RawRequest) -> Result<RawResponse, SendError> {
-        Err(SendError::NotSent("there is no network".to_owned()))
-    }
-
-    fn exchange(&self, _: &Message) -> Result<Vec<u8>, MessageError> {
-        Err(MessageError::NotSent("there is no network".to_owned()))
-    }
-
-    fn transfer(&self, _: &Message) -> Result<Vec<Vec<u8>>, MessageError> {
-        Err(MessageError::NotSent("there is no network".to_owned()))
-    }
-
-    fn hmac(&self, _: &HmacChain) -> Result<Vec<u8>, CredentialError> {
-        Ok(Vec::new())
-    }
-
-    fn now(&self) -> Clock {
-        Clock {
-            seconds: 0,
-            nanoseconds: 0,
-        }
-    }
-
-    fn sleep(&self, _: Duration) {}
-
-    fn log(&self, _: Level, _: &str, _: &[(&str, &str)]) {}
-}
 
 /// A service with planned failures, each for the write after a number of others.
 #[derive(Default)]
@@ -65,7 +32,7 @@ impl List {
     }
 
     fn apply(&self, changes: Vec<Change>) -> Vec<Result<Outcome, Error>> {
-        apply(self, &Nothing, "example.com", changes).unwrap()
+        apply(self, &TestHost::on_loopback(), "example.com", changes).unwrap()
     }
 }
 

@@ -1,0 +1,6 @@
+component.wasm: policy.js | node_modules/.bin/jco
+	node_modules/.bin/jco componentize policy.js --wit wit --world-name migration-policy \
+	  --backend quickjs --backend-qjs-disable-async --backend-qjs-stub-wasi --out $@
+
+node_modules/.bin/jco:
+	npm install --no-audit --no-fund

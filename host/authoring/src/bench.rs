@@ -1,0 +1,91 @@
+//! `portolan plugin bench`.
+
+use std::env;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use portolan_dns::{ZoneName, observe};
+use portolan_sandbox::PluginKind;
+use serde_json::{Value, json};
+
+use crate::account::{AccountFlags, TapeFlags, sandbox};
+use crate::error::{AuthorError, BINDING};
+use crate::output::Output;
+use crate::run::MAX_PAGES;
+
+/// How often a plugin is loaded from the cache, and a zone is read: services have quotas.
+const FEW: usize = 5;
+const CALLS: usize = 1_000;
+
+/// The flags of `portolan plugin bench`.
+#[derive(Debug, Args)]
+pub struct Bench {
+    #[command(flatten)]
+    account: AccountFlags,
+    /// Also read this zone five times
+    #[arg(long, value_parser = ZoneName::parse)]
+    zone: Option<ZoneName>,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Bench {
+    pub(crate) async fn run(self) -> Result<String, AuthorError> {
+        let cache = tempfile::tempdir().map_err(AuthorError::file("write to", &env::temp_dir()))?;
+        let sandbox = sandbox(Some(cache.path().join("code")))?;
+        let load = async || self.account.load(&sandbox).await;
+        let mut rows = vec![
+            ("cold_load", median(1, &load).await?),
+            ("cached_load", median(FEW, &load).await?),
+        ];
+
+        // `describe` does next to nothing, so this is the price of a fresh instance.
+        let plugin = load().await?;
+        let grants = self.account.offline(&plugin);
+        let call = match (plugin.kind(), plugin.records(&grants)) {
+            (_, Some(records)) => median(CALLS, async || records.describe().await).await,
+            (PluginKind::DnsProvider, None) => {
+                let provider = plugin.dns(grants);
+                median(CALLS, async || provider.describe().await).await
+            }
+            (PluginKind::MigrationPolicy, None) => {
+                let policy = plugin.policy(BINDING);
+                median(CALLS, async || policy.describe().await).await
+            }
+        };
+        rows.push(("call", call?));
+
+        if let Some(zone) = &self.zone {
+            let read =
+                self.account
+                    .with_provider(&sandbox, TapeFlags::default(), async |provider| {
+                        Ok(
+                            median(FEW, async || observe(provider, zone, None, MAX_PAGES).await)
+                                .await?,
+                        )
+                    });
+            rows.push(("read", read.await?));
+        }
+        let lines = rows
+            .iter()
+            .map(|(name, time)| format!("{:13}{time:.1?}", name.replace('_', " ")));
+        let json = rows
+            .iter()
+            .map(|(name, time)| (format!("{name}_seconds"), json!(time.as_secs_f64())));
+        Ok(self.output.choose(
+            lines.collect::<Vec<_>>().join("\n"),
+            &json.collect::<Value>(),
+        ))
+    }
+}
+
+async fn median<T, E>(runs: usize, work: impl AsyncFn() -> Result<T, E>) -> Result<Duration, E> {
+    let mut times = Vec::with_capacity(runs);
+    for _ in 0..runs {
+        let began = Instant::now();
+        let _kept = work().await?;
+        times.push(began.elapsed());
+    }
+    times.sort();
+    Ok(times[runs / 2])
+}

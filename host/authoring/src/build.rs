@@ -1,0 +1,147 @@
+//! `portolan plugin build` and `dev`. The folder's Makefile knows the tools of its language.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+use std::{env, fs, thread};
+
+use clap::Args;
+use portolan_sandbox::{Inspected, inspect};
+
+use crate::error::AuthorError;
+use crate::output::Output;
+
+const PLUGIN: &str = "plugin.wasm";
+/// The folders that builds write to, besides hidden ones.
+const BUILT: [&str; 4] = ["target", "node_modules", "__pycache__", "bindings"];
+const LOOK_EVERY: Duration = Duration::from_millis(300);
+
+/// The flags of `portolan plugin build`.
+#[derive(Debug, Args)]
+pub struct Build {
+    /// A folder from `portolan plugin new`
+    #[arg(value_name = "DIR", default_value = ".")]
+    folder: PathBuf,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// The flags of `portolan plugin dev`.
+#[derive(Debug, Args)]
+pub struct Dev {
+    #[command(flatten)]
+    build: Build,
+    /// Copy each version to this plugin directory [default: `portolan plugin install`, at PORTOLAN_SERVER]
+    #[arg(long, value_name = "DIR")]
+    into: Option<PathBuf>,
+}
+
+impl Build {
+    pub(crate) fn run(self) -> Result<String, AuthorError> {
+        self.check_folder()?;
+        let (file, plugin) = self.make()?;
+        Ok(self.output.plugin(&file, &plugin))
+    }
+
+    fn check_folder(&self) -> Result<(), AuthorError> {
+        match self.folder.join("Makefile").is_file() {
+            true => Ok(()),
+            false => Err(AuthorError::Argument(format!(
+                "{} has no Makefile; `portolan plugin new` creates a folder with one",
+                self.folder.display()
+            ))),
+        }
+    }
+
+    fn make(&self) -> Result<(PathBuf, Inspected), AuthorError> {
+        let mut make = Command::new("make");
+        make.args(["--silent", PLUGIN]).current_dir(&self.folder);
+        run("make", make.env("PORTOLAN", this_program()))?;
+        let file = self.folder.join(PLUGIN);
+        let component = fs::read(&file).map_err(AuthorError::file("read", &file))?;
+        let plugin = inspect(&component).map_err(AuthorError::component(&file))?;
+        Ok((file, plugin))
+    }
+}
+
+impl Dev {
+    /// Runs until it is interrupted, or nobody reads its output. After a failure, the daemon keeps its version.
+    pub(crate) fn run(self) -> Result<String, AuthorError> {
+        self.build.check_folder()?;
+        let (mut built_from, mut running) = (BTreeMap::new(), String::new());
+        loop {
+            // Before the build, so that what is saved during it is built next.
+            let now = sources(&self.build.folder);
+            if now != built_from {
+                built_from = now;
+                match self.swap(&mut running) {
+                    Ok(Some(line)) if writeln!(io::stdout(), "{line}").is_err() => return Ok(line),
+                    Ok(_) => {}
+                    Err(error) => eprintln!("{error}; waiting for the next change"),
+                }
+            }
+            thread::sleep(LOOK_EVERY);
+        }
+    }
+
+    /// Builds the plugin, and hands it to the daemon unless it has the digest that is `running`.
+    fn swap(&self, running: &mut String) -> Result<Option<String>, AuthorError> {
+        let (file, plugin) = self.build.make()?;
+        if plugin.digest == *running {
+            return Ok(None);
+        }
+        match &self.into {
+            Some(directory) => {
+                let target = directory.join(format!("{}.wasm", plugin.manifest.name));
+                let part = target.with_extension("part");
+                let copied = fs::copy(&file, &part).and_then(|_| fs::rename(&part, &target));
+                copied.map_err(AuthorError::file("write", &target))?;
+            }
+            None => {
+                let mut install = Command::new(this_program());
+                run(
+                    "portolan plugin install",
+                    install.args(["plugin", "install"]).arg(&file),
+                )?;
+            }
+        }
+        running.clone_from(&plugin.digest);
+        Ok(Some(self.build.output.plugin(&file, &plugin)))
+    }
+}
+
+fn this_program() -> PathBuf {
+    env::current_exe().unwrap_or_else(|_| "portolan".into())
+}
+
+/// Runs a program with all of its output on standard error, so that standard output can be JSON.
+fn run(name: &str, command: &mut Command) -> Result<(), AuthorError> {
+    let status = command.stdout(io::stderr()).status();
+    match status
+        .map_err(AuthorError::file("run", Path::new(name)))?
+        .success()
+    {
+        true => Ok(()),
+        false => Err(AuthorError::Program(name.to_owned())),
+    }
+}
+
+/// When each of an author's files was last changed.
+fn sources(folder: &Path) -> BTreeMap<PathBuf, Option<SystemTime>> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if name.starts_with('.') || name.ends_with(".wasm") || BUILT.contains(&&*name) {
+            continue;
+        }
+        if entry.file_type().is_ok_and(|it| it.is_dir()) {
+            found.extend(sources(&entry.path()));
+        } else {
+            let changed = fs::metadata(entry.path()).and_then(|it| it.modified());
+            found.insert(entry.path(), changed.ok());
+        }
+    }
+    found
+}

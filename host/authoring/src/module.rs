@@ -1,0 +1,123 @@
+//! Makes a component of a core module, as compilers for `wasm32-wasip1` and `wasm32-unknown-unknown` write it.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::Path;
+
+use wasi_preview1_component_adapter_provider::{
+    WASI_SNAPSHOT_PREVIEW1_ADAPTER_NAME as WASI, WASI_SNAPSHOT_PREVIEW1_REACTOR_ADAPTER as ADAPTER,
+};
+use wasmparser::types::EntityType;
+use wasmparser::{Parser, Payload, Validator};
+use wit_component::{ComponentEncoder, StringEncoding, embed_component_metadata};
+use wit_parser::Resolve;
+
+/// A provider gets WASI through the standard adapter. A policy must not import clocks or randomness, so it gets stubs.
+pub(crate) fn to_component(
+    mut module: Vec<u8>,
+    world: &str,
+    wit: &Path,
+) -> Result<Vec<u8>, String> {
+    let adapter = match world.starts_with("portolan:migration/") {
+        true => stubs(&module)?,
+        false => ADAPTER.to_vec(),
+    };
+    if !has_types(&module) {
+        let mut resolve = Resolve::default();
+        let (package, _) = resolve
+            .push_path(wit)
+            .map_err(|error| format!("{error:#}; see --wit"))?;
+        let world = resolve
+            .select_world(&[package], Some(world))
+            .map_err(with_causes)?;
+        embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8)
+            .map_err(with_causes)?;
+    }
+    let encode = || {
+        ComponentEncoder::default()
+            .validate(true)
+            .module(&module)?
+            .adapter(WASI, &adapter)?
+            .encode()
+    };
+    encode().map_err(with_causes)
+}
+
+fn has_types(module: &[u8]) -> bool {
+    let mut payloads = Parser::new(0).parse_all(module).map_while(Result::ok);
+    payloads.any(
+        |it| matches!(it, Payload::CustomSection(it) if it.name().starts_with("component-type")),
+    )
+}
+
+/// The functions of WASI that a module imports: no arguments, no environment, no files, the time 0, and random
+/// bytes that stay as they were.
+fn stubs(module: &[u8]) -> Result<Vec<u8>, String> {
+    let types = Validator::new().validate_all(module).map_err(with_causes)?;
+    let mut functions = BTreeMap::new();
+    for import in types.as_ref().core_imports().into_iter().flatten() {
+        let (WASI, name, EntityType::Func(id)) = import else {
+            continue;
+        };
+        let parameters = types[id].unwrap_func().params().iter();
+        let parameters: String = parameters.map(|it| format!("(param {it})")).collect();
+        let body = match name {
+            "args_sizes_get" | "environ_sizes_get" => {
+                "(result i32) (i32.store (local.get 0) (i32.const 0)) (i32.store (local.get 1) (i32.const 0)) i32.const 0"
+            }
+            "clock_time_get" => "(result i32) (i64.store (local.get 2) (i64.const 0)) i32.const 0",
+            "args_get" | "environ_get" | "random_get" | "sched_yield" => "(result i32) i32.const 0",
+            "proc_exit" => "unreachable",
+            // EBADF
+            _ => "(result i32) i32.const 8",
+        };
+        functions.insert(
+            name,
+            format!("(func (export {name:?}) {parameters} {body})"),
+        );
+    }
+    let functions: String = functions.into_values().collect();
+    wat::parse_str(format!(
+        r#"(module (import "env" "memory" (memory 0)) {functions})"#
+    ))
+    .map_err(with_causes)
+}
+
+fn with_causes(error: impl Display) -> String {
+    format!("{error:#}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The names of what the component of a module imports, which reads a clock.
+    fn imports(package: &str) -> String {
+        let module = wat::parse_str(
+            r#"(module
+                (import "wasi_snapshot_preview1" "clock_time_get" (func (param i32 i64 i32) (result i32)))
+                (memory (export "memory") 1))"#,
+        );
+        let wit = tempfile::tempdir().unwrap();
+        std::fs::write(
+            wit.path().join("a.wit"),
+            format!("package {package}; world any {{}}"),
+        )
+        .unwrap();
+        let component =
+            to_component(module.unwrap(), &format!("{package}/any"), wit.path()).unwrap();
+        let mut names = String::new();
+        for payload in Parser::new(0).parse_all(&component) {
+            if let Payload::ComponentImportSection(imports) = payload.unwrap() {
+                names.extend(imports.into_iter().map(|it| it.unwrap().name.name));
+            }
+        }
+        names
+    }
+
+    #[test]
+    fn wasi_is_adapted_for_a_provider_and_stubbed_for_a_policy() {
+        assert!(imports("portolan:records").contains("wasi:clocks/wall-clock@0.2"));
+        assert_eq!(imports("portolan:migration"), "");
+    }
+}

@@ -1,0 +1,33 @@
+//! The file that `--record` writes and `--replay` reads.
+
+use std::fs;
+use std::path::Path;
+
+use portolan_sandbox::Exchange;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use crate::error::AuthorError;
+
+/// An account without its secrets, and what a plugin exchanged with its service.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Recording {
+    pub(crate) settings: Map<String, Value>,
+    pub(crate) hosts: Vec<Value>,
+    /// Only their names.
+    pub(crate) credentials: Vec<String>,
+    pub(crate) exchanges: Vec<Exchange>,
+}
+
+impl Recording {
+    pub(crate) fn write(&self, file: &Path) -> Result<(), AuthorError> {
+        fs::write(file, format!("{:#}\n", json!(self))).map_err(AuthorError::file("write", file))
+    }
+}
+
+pub(crate) fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T, AuthorError> {
+    let read = fs::read(file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+    read.map_err(AuthorError::file("read", file))
+}

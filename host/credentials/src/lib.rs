@@ -1,0 +1,24 @@
+//! Credentials that a plugin uses without seeing them. The daemon and the SDK's host for tests share this code.
+//!
+//! * `ask`: what a manifest says about a credential, and the uses that it allows.
+//! * `credentials`: [`Credentials`], the values of one binding. `token`: those that a service hands out.
+//! * `part`: texts with credentials in them. `signature`: HMACs, hashes and signatures.
+//! * `mask`: finds credentials in responses.
+
+#![forbid(unsafe_code)]
+
+mod ask;
+mod credentials;
+mod error;
+mod mask;
+mod part;
+mod signature;
+mod token;
+
+pub use ask::{CredentialAsk, Use};
+pub use credentials::Credentials;
+pub use error::CredentialError;
+pub use mask::Mask;
+pub use part::{Encoding, Part, Word};
+pub use signature::{Algorithm, Hash, HmacChain};
+pub use token::{Header, Place, TokenAsk};

@@ -1,0 +1,133 @@
+//! Tokens: credentials that a service hands out.
+
+use std::fmt;
+use std::time::Duration;
+
+use secrecy::SecretString;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::mask::MASKED;
+
+/// The longest token, in bytes. Servers refuse longer headers.
+const LONGEST: usize = 16 << 10;
+
+/// A header of a response: its name in lower case, and its value.
+pub type Header = (String, Vec<u8>);
+
+/// Where a response has a token, and how long that is valid.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TokenAsk {
+    /// Its place.
+    pub from: Place,
+    /// A JSON pointer to its lifetime in seconds, in the same response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_in: Option<String>,
+    /// Its lifetime if the response names none, in seconds.
+    #[serde(default = "five_minutes")]
+    pub seconds: u32,
+}
+
+/// A place in a response.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Place {
+    /// The string at this JSON pointer (RFC 6901) in the body.
+    Json(String),
+    /// The value of this header.
+    Header(String),
+    /// The value that `set-cookie` gives to this cookie.
+    Cookie(String),
+}
+
+fn five_minutes() -> u32 {
+    300
+}
+
+impl TokenAsk {
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let own = match &self.from {
+            Place::Json(pointer) => Some(pointer),
+            Place::Header(_) | Place::Cookie(_) => None,
+        };
+        match own
+            .into_iter()
+            .chain(&self.expires_in)
+            .find(|it| !it.starts_with('/'))
+        {
+            Some(wrong) => Err(format!(
+                "{wrong:?} is no JSON pointer; write one like `/access_token`"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Takes the token out of a response, and returns it with its lifetime.
+    pub(crate) fn take(
+        &self,
+        headers: &mut [Header],
+        body: &mut Vec<u8>,
+    ) -> Option<(SecretString, Duration)> {
+        let value = match &self.from {
+            Place::Json(pointer) => take_field(body, pointer),
+            Place::Header(name) => take_header(headers, name, ""),
+            Place::Cookie(name) => take_header(headers, "set-cookie", &format!("{name}=")),
+        };
+        let value = value.filter(|value| (1..=LONGEST).contains(&value.len()))?;
+        let seconds = self.named_lifetime(body).unwrap_or(self.seconds);
+        Some((value.into(), Duration::from_secs(seconds.into())))
+    }
+
+    /// Some services write the number as a string.
+    fn named_lifetime(&self, body: &[u8]) -> Option<u32> {
+        let pointer = self.expires_in.as_ref()?;
+        let seconds = json(body)?.pointer(pointer)?.to_string();
+        seconds.trim_matches('"').parse().ok()
+    }
+}
+
+/// A larger body is a list and no login. Parsing it would take many times its size.
+fn json(body: &[u8]) -> Option<Value> {
+    (body.len() <= 256 << 10).then(|| serde_json::from_slice(body).ok())?
+}
+
+/// The body is written anew, because it can have the token with any escapes.
+fn take_field(body: &mut Vec<u8>, pointer: &str) -> Option<String> {
+    let mut document = json(body)?;
+    let Value::String(field) = document.pointer_mut(pointer)? else {
+        return None;
+    };
+    let token = std::mem::replace(field, MASKED.to_owned());
+    *body = document.to_string().into();
+    Some(token)
+}
+
+/// Takes what follows `prefix`, up to the attributes of a cookie. Of several headers, the last one counts.
+fn take_header(headers: &mut [Header], name: &str, prefix: &str) -> Option<String> {
+    let mut token = None;
+    for (_, value) in headers
+        .iter_mut()
+        .filter(|(it, _)| it.eq_ignore_ascii_case(name))
+    {
+        let text = String::from_utf8_lossy(value);
+        let Some(rest) = text.strip_prefix(prefix) else {
+            continue;
+        };
+        let attributes = rest.find(';').filter(|_| !prefix.is_empty());
+        let (found, after) = rest.split_at(attributes.unwrap_or(rest.len()));
+        token = Some(found.to_owned());
+        *value = format!("{prefix}{MASKED}{after}").into();
+    }
+    token
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Json(pointer) => write!(f, "the field {pointer:?}"),
+            Self::Header(name) => write!(f, "the header {name:?}"),
+            Self::Cookie(name) => write!(f, "the cookie {name:?}"),
+        }
+    }
+}

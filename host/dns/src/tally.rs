@@ -1,0 +1,45 @@
+//! Compares the length of a paged list with what its service reports.
+
+/// Pages shift if a zone changes while it is read, and what is missed would be taken for deleted.
+#[derive(Default)]
+pub(crate) struct Tally {
+    entries: usize,
+    total: Option<u32>,
+}
+
+impl Tally {
+    /// Counts a page. The error says what is wrong with the list.
+    pub(crate) fn add(
+        &mut self,
+        entries: usize,
+        total: Option<u32>,
+        is_last: bool,
+    ) -> Result<(), String> {
+        self.entries += entries;
+        if total.is_some_and(|total| *self.total.get_or_insert(total) != total) {
+            return Err("was changed meanwhile".to_owned());
+        }
+        match self.total {
+            Some(total) if is_last && total as usize != self.entries => Err(format!(
+                "has {} entries, but the service reports {total}",
+                self.entries
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_total_that_changes_is_noticed_even_if_the_last_one_fits() {
+        let mut tally = Tally::default();
+        assert_eq!(tally.add(2, Some(4), false), Ok(()));
+        assert_eq!(
+            tally.add(1, Some(3), true).unwrap_err(),
+            "was changed meanwhile"
+        );
+    }
+}

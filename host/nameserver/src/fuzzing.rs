@@ -1,0 +1,45 @@
+//! The way from a packet to its response, without sockets.
+
+use std::net::Ipv4Addr;
+
+use portolan_consensus::documents::encode;
+use portolan_consensus::{Record, Revision};
+use portolan_dns::ZoneName;
+
+use crate::catalog::Catalog;
+use crate::documents::{ZoneDocument, zone_key};
+use crate::lines::Lines;
+use crate::respond::{Knowledge, Response, Transport, respond};
+use crate::serial::Serial;
+use crate::settings::Settings;
+
+/// What a server with the empty zone `example.com` answers over UDP, in at most `longest` bytes.
+pub fn answer(packet: &[u8], longest: u16) -> Option<Vec<u8>> {
+    let zone = ZoneName::parse("example.com").ok()?;
+    let document = ZoneDocument {
+        serial: Serial(1),
+        authority: Settings::default().authority(&zone).ok()?,
+    };
+    let record = Record {
+        value: encode(&document),
+        created: Revision(1),
+        modified: Revision(1),
+    };
+    let mut catalog = Catalog::default();
+    catalog.take(&zone_key(&zone).into(), Some(&record)).ok()?;
+    let knowledge = Knowledge {
+        catalog: &catalog,
+        lines: &Lines::default(),
+        dice: 0,
+    };
+    match respond(
+        &knowledge,
+        packet,
+        Ipv4Addr::LOCALHOST.into(),
+        Transport::Udp { longest },
+    ) {
+        Response::Silence => None,
+        Response::Reply(reply) => Some(reply.encode()),
+        Response::Transfer(transfer) => Some(transfer.reply.encode()),
+    }
+}

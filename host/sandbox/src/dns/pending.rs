@@ -1,0 +1,82 @@
+//! Waits for changes that a service makes later.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+
+use super::results::{Each, Outcome};
+use crate::{
+    CallError, ProviderError,
+    log::quoted,
+    wit::exports::portolan::dns::provider::{Job, Outcome as Progress},
+};
+
+const SHORTEST_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+
+/// Polls the pending ones of these changes until all have ended, or for `patience`.
+pub(super) async fn settled<F: Future<Output = Result<Each<Progress>, CallError>>>(
+    mut results: Each<Progress>,
+    patience: Duration,
+    poll: impl Fn(Vec<String>) -> F,
+) -> Each<Outcome> {
+    let end = Instant::now() + patience;
+    let mut at_least = SHORTEST_PAUSE;
+    let mut failure = String::new();
+    while let Some(ms) = results
+        .iter()
+        .filter_map(job)
+        .map(|job| job.poll_after_ms)
+        .min()
+    {
+        let pause = Duration::from_millis(ms.into()).min(LONGEST_PAUSE);
+        let next = Instant::now() + pause.max(at_least);
+        if next > end {
+            break;
+        }
+        sleep_until(next).await;
+        let ids = results
+            .iter()
+            .filter_map(job)
+            .map(|job| job.id.clone())
+            .collect();
+        match poll(ids).await {
+            Ok(polled) => {
+                let pending = results.iter_mut().filter(|result| job(result).is_some());
+                pending.zip(polled).for_each(|(result, new)| *result = new);
+                (at_least, failure) = (SHORTEST_PAUSE, String::new());
+            }
+            // That says nothing about the changes.
+            Err(error) => {
+                at_least = match error.provider() {
+                    Some(ProviderError::Throttled {
+                        retry_after: Some(wait),
+                        ..
+                    }) => at_least.max(*wait),
+                    _ => 2 * at_least,
+                };
+                failure = format!("; {error}");
+            }
+        }
+    }
+    let outcome = |progress| match progress {
+        Progress::Applied => Ok(Outcome::Applied),
+        Progress::Already => Ok(Outcome::Already),
+        Progress::Stale => Ok(Outcome::Stale),
+        Progress::Pending(job) => Err(ProviderError::UnknownOutcome(format!(
+            "the job `{}` has not ended within {patience:?} (`pending_ms`){failure}",
+            quoted(&job.id)
+        ))),
+    };
+    results
+        .into_iter()
+        .map(|result| result.and_then(outcome))
+        .collect()
+}
+
+fn job(result: &Result<Progress, ProviderError>) -> Option<&Job> {
+    match result {
+        Ok(Progress::Pending(job)) => Some(job),
+        _ => None,
+    }
+}

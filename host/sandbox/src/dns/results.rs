@@ -1,0 +1,79 @@
+//! The results of a provider's functions, with our errors.
+
+use std::time::Duration;
+
+use wasmtime::component::{ComponentType, Lift};
+
+use crate::{
+    ProviderError, call::Rejection, log::quoted, wit::exports::portolan::dns::provider::Error,
+};
+
+/// The result of a change that has ended without an error. Version 0.1.0 has no other outcomes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ComponentType, Lift)]
+#[component(enum)]
+#[repr(u8)]
+pub enum Outcome {
+    /// The change has been made.
+    #[component(name = "applied")]
+    Applied,
+    /// The zone already matched `after`.
+    #[component(name = "already")]
+    Already,
+    /// The zone no longer matches `before`: read it again.
+    #[component(name = "stale")]
+    Stale,
+}
+
+/// What a function returns.
+pub(super) type Answer<T> = Result<T, Error>;
+
+/// What a function returns for a list of items.
+pub(super) type Answers<T> = Answer<Vec<Answer<T>>>;
+
+/// One result per item.
+pub(super) type Each<T> = Vec<Result<T, ProviderError>>;
+
+/// The results for `count` items. Errors get the last denial of the call.
+pub(super) fn each<T>(
+    answer: Answers<T>,
+    count: usize,
+    denial: Option<&str>,
+) -> Result<Each<T>, Rejection> {
+    let results = answer?;
+    if results.len() != count {
+        return Err(format!("{} results for {count} items", results.len()).into());
+    }
+    let error = |error| ProviderError::from(error).with_denial(denial);
+    Ok(results
+        .into_iter()
+        .map(|result| result.map_err(error))
+        .collect())
+}
+
+impl From<Error> for Rejection {
+    fn from(error: Error) -> Self {
+        Self::Provider(error.into())
+    }
+}
+
+impl From<Error> for ProviderError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Auth(text) => Self::Auth(quoted(&text)),
+            Error::Denied(text) => Self::Denied(quoted(&text)),
+            Error::NotFound(text) => Self::NotFound(quoted(&text)),
+            Error::Conflict(text) => Self::Conflict(quoted(&text)),
+            Error::Invalid(text) => Self::Invalid(quoted(&text)),
+            Error::Quota(text) => Self::Quota(quoted(&text)),
+            Error::Transient(text) => Self::Transient(quoted(&text)),
+            Error::Unsupported(text) => Self::Unsupported(quoted(&text)),
+            Error::UnknownOutcome(text) => Self::UnknownOutcome(quoted(&text)),
+            Error::Throttled(throttle) => Self::Throttled {
+                message: quoted(&throttle.message),
+                retry_after: throttle
+                    .retry_after_ms
+                    .map(|ms| Duration::from_millis(ms.into())),
+            },
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! A bounded map whose entries expire.
+
+use std::{collections::HashMap, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+/// At most `ENTRIES` entries, each with at most `BYTES` in key and value.
+#[derive(Default)]
+pub(crate) struct Expiring<const ENTRIES: usize, const BYTES: usize>(
+    Mutex<HashMap<String, (String, Instant)>>,
+);
+
+impl<const ENTRIES: usize, const BYTES: usize> Expiring<ENTRIES, BYTES> {
+    pub(crate) fn get(&self, key: &str) -> Option<String> {
+        let entries = self.0.lock();
+        let (value, until) = entries.get(key)?;
+        (Instant::now() < *until).then(|| value.clone())
+    }
+
+    /// In a full map, the entry goes that expires first. A value that is too large only removes the one before it.
+    pub(crate) fn put(&self, key: String, value: String, lifetime: Duration) {
+        let mut entries = self.0.lock();
+        entries.remove(&key);
+        if lifetime.is_zero() || key.len() + value.len() > BYTES {
+            return;
+        }
+        if entries.len() >= ENTRIES {
+            let first = entries.iter().min_by_key(|(_, (_, until))| until);
+            let first = first.map(|(key, _)| key.clone()).unwrap_or_default();
+            entries.remove(&first);
+        }
+        entries.insert(key, (value, Instant::now() + lifetime));
+    }
+
+    pub(crate) fn remove(&self, key: &str) {
+        self.0.lock().remove(key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn entries_are_few_and_small_and_expire() {
+        let map = Expiring::<2, 4>::default();
+        let put = |key: &str, value: &str, seconds| {
+            map.put(key.into(), value.into(), Duration::from_secs(seconds))
+        };
+        let values = || ["a", "b", "c"].map(|key| map.get(key).unwrap_or_default());
+        put("a", "1", 30);
+        put("b", "2", 10);
+        put("c", "3", 20);
+        assert_eq!(values(), ["1", "", "3"]);
+        tokio::time::advance(Duration::from_secs(20)).await;
+        assert_eq!(values(), ["1", "", ""]);
+        put("a", "long", 30);
+        assert_eq!(values(), ["", "", ""]);
+    }
+}

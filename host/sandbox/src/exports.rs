@@ -1,0 +1,66 @@
+//! The functions that a plugin exports.
+
+use wasmtime::{
+    Store,
+    component::{ComponentExportIndex, ComponentNamedList, InstancePre, Lift, Lower},
+};
+
+use crate::{kind::Export, state::State};
+
+/// The arguments of a function, as a tuple.
+pub(crate) trait Arguments: ComponentNamedList + Lower + Send + Sync + 'static {}
+impl<T: ComponentNamedList + Lower + Send + Sync + 'static> Arguments for T {}
+
+/// What a function returns.
+pub(crate) trait Returned: Lift + Send + Sync + 'static {}
+impl<T: Lift + Send + Sync + 'static> Returned for T {}
+
+/// A linked component.
+///
+/// Types are compared by their structure when a function is called. So all versions of an interface share the types
+/// that have not changed.
+pub(crate) struct Exports {
+    linked: InstancePre<State>,
+    interface: ComponentExportIndex,
+}
+
+impl Exports {
+    /// Fails if a function is missing.
+    pub(crate) fn new(linked: InstancePre<State>, export: Export) -> wasmtime::Result<Self> {
+        let name = export.interface();
+        let interface = linked.component().get_export_index(None, &*name);
+        let interface = interface.ok_or_else(|| missing(&name))?;
+        let exports = Self { linked, interface };
+        for function in export.functions() {
+            exports.function(function)?;
+        }
+        Ok(exports)
+    }
+
+    fn function(&self, name: &str) -> wasmtime::Result<ComponentExportIndex> {
+        let index = self
+            .linked
+            .component()
+            .get_export_index(Some(&self.interface), name);
+        index.ok_or_else(|| missing(name))
+    }
+
+    /// Creates an instance, and calls one of its functions.
+    pub(crate) async fn call<A: Arguments, R: Returned>(
+        &self,
+        store: &mut Store<State>,
+        function: &str,
+        arguments: A,
+    ) -> wasmtime::Result<R> {
+        let instance = self.linked.instantiate_async(&mut *store).await?;
+        let typed = instance.get_typed_func::<A, (R,)>(&mut *store, self.function(function)?);
+        let typed = typed.map_err(|error| {
+            wasmtime::format_err!("the function has another type than in `wit/`: {error:#}")
+        })?;
+        Ok(typed.call_async(store, arguments).await?.0)
+    }
+}
+
+fn missing(name: &str) -> wasmtime::Error {
+    wasmtime::format_err!("it does not export `{name}`")
+}

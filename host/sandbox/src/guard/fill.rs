@@ -1,0 +1,131 @@
+//! Makes a plugin's request ready to be sent: checks its URL and its headers, and inserts credentials.
+
+use bytes::Bytes;
+use http::{
+    HeaderName, HeaderValue,
+    header::{
+        ACCEPT_ENCODING, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, COOKIE, EXPECT, HOST, RANGE,
+        TE, TRAILER, TRANSFER_ENCODING, UPGRADE,
+    },
+};
+use portolan_credentials::{Part, Use};
+use url::Url;
+
+use super::{
+    Guard, HttpError, Request,
+    message::{Header, Leg, MOST_HEADERS},
+    target::exact_url,
+};
+
+/// Headers that only the host sets.
+const OWN_HEADERS: [HeaderName; 8] = [
+    HOST,
+    CONTENT_LENGTH,
+    TRANSFER_ENCODING,
+    CONNECTION,
+    TE,
+    TRAILER,
+    UPGRADE,
+    EXPECT,
+];
+
+/// The most bytes of a header value, with its credentials.
+const LONGEST_HEADER: usize = 64 << 10;
+
+impl Guard {
+    /// The first leg of a request.
+    pub(super) fn fill(&self, request: &Request) -> Result<Leg, HttpError> {
+        Ok(Leg {
+            method: request.method.clone(),
+            url: self.url(&request.url)?,
+            headers: self.headers(&request.headers)?,
+            body: self.join(&request.body, Use::Body)?,
+            is_body_secret: request.body.iter().any(is_secret),
+        })
+    }
+
+    fn join(&self, parts: &[Part], place: Use) -> Result<Bytes, HttpError> {
+        let joined = self.credentials.join(parts, place);
+        Ok(Bytes::from_owner(
+            joined.map_err(|error| self.explain(&error))?,
+        ))
+    }
+
+    /// What precedes the first credential decides where the request goes, and only that is quoted in errors.
+    fn url(&self, parts: &[Part]) -> Result<Url, HttpError> {
+        let first = parts.iter().position(is_secret);
+        let plain = Part::outline(&parts[..first.unwrap_or(parts.len())]);
+        let invalid = |reason| HttpError::Invalid(format!("the URL `{plain}…` {reason}"));
+        if first.is_some() && !plain.contains('?') {
+            return Err(invalid("has a credential before its query"));
+        }
+        let url = exact_url(&plain)?;
+        self.check(&url, None)?;
+        if first.is_none() {
+            return Ok(url);
+        }
+        exact_url(&String::from_utf8_lossy(&self.join(parts, Use::Query)?))
+            .map_err(|_| invalid("is not percent-encoded; give credentials the encoding `form`"))
+    }
+
+    fn headers(&self, headers: &[(String, Vec<Part>)]) -> Result<Vec<Header>, HttpError> {
+        if headers.len() > MOST_HEADERS {
+            return Err(HttpError::Invalid(format!(
+                "a request has at most {MOST_HEADERS} headers"
+            )));
+        }
+        let mut filled = Vec::with_capacity(headers.len() + 1);
+        for (name, value) in headers {
+            let header = self.header(name, value)?;
+            if header.value.len() > LONGEST_HEADER {
+                return Err(HttpError::Invalid(format!(
+                    "the header `{name}` has more than {LONGEST_HEADER} bytes"
+                )));
+            }
+            // Credentials could not be masked in a compressed response, or in a part of one. Servers are free to
+            // ignore both headers, so clients do not depend on them.
+            let is_range = header.name == RANGE
+                && header
+                    .value
+                    .as_bytes()
+                    .trim_ascii()
+                    .to_ascii_lowercase()
+                    .starts_with(b"bytes");
+            if header.name != ACCEPT_ENCODING && !is_range {
+                filled.push(header);
+            }
+        }
+        filled.push(Header {
+            name: ACCEPT_ENCODING,
+            value: HeaderValue::from_static("identity"),
+            secret: false,
+        });
+        Ok(filled)
+    }
+
+    fn header(&self, name: &str, parts: &[Part]) -> Result<Header, HttpError> {
+        let name = HeaderName::from_bytes(name.as_bytes())
+            .map_err(|_| HttpError::Invalid(format!("`{name}` is not a header name")))?;
+        if OWN_HEADERS.contains(&name) || name.as_str().starts_with("proxy-") {
+            let text = format!("the host sets the header `{name}`: leave it out");
+            return Err(HttpError::Invalid(text));
+        }
+        let mut value =
+            HeaderValue::from_maybe_shared(self.join(parts, Use::Header)?).map_err(|_| {
+                HttpError::Invalid(format!(
+                    "the value of header `{name}` has bytes that HTTP forbids"
+                ))
+            })?;
+        let secret = parts.iter().any(is_secret) || [AUTHORIZATION, COOKIE].contains(&name);
+        value.set_sensitive(secret);
+        Ok(Header {
+            name,
+            value,
+            secret,
+        })
+    }
+}
+
+fn is_secret(part: &Part) -> bool {
+    !matches!(part, Part::Plain(_))
+}

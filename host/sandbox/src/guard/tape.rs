@@ -1,0 +1,149 @@
+//! Records the HTTP exchanges of plugins, and replays them without a service.
+
+use std::collections::VecDeque;
+
+use http::StatusCode;
+use parking_lot::Mutex;
+use portolan_credentials::{Mask, Part};
+use serde::{Deserialize, Serialize};
+
+use super::message::{HttpError, Request, Response};
+
+/// How many of the last signatures are masked.
+const SIGNATURES: usize = 4;
+
+/// A request without its headers, and its response. Credentials and signatures are masked in both.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Exchange {
+    /// Method, URL and body, with spaces between them. In a replay, `…` stands for any text.
+    pub request: String,
+    /// The status of the response.
+    pub status: u16,
+    /// Its headers.
+    pub headers: Vec<(String, String)>,
+    /// Its body, as text.
+    pub body: String,
+}
+
+/// Exchanges in their order.
+#[derive(Default)]
+pub struct Tape(Mutex<Reel>);
+
+#[derive(Default)]
+struct Reel {
+    exchanges: Vec<Exchange>,
+    /// The next exchange of a replay; none while recording.
+    position: Option<usize>,
+    signatures: VecDeque<Vec<u8>>,
+}
+
+impl Tape {
+    /// A tape that answers requests in place of the service. The default one records.
+    pub fn replaying(exchanges: Vec<Exchange>) -> Self {
+        Self(Mutex::new(Reel {
+            exchanges,
+            position: Some(0),
+            ..Reel::default()
+        }))
+    }
+
+    /// What it has recorded.
+    pub fn exchanges(&self) -> Vec<Exchange> {
+        self.0.lock().exchanges.clone()
+    }
+
+    pub(super) fn signed(&self, signature: &[u8]) {
+        let signatures = &mut self.0.lock().signatures;
+        signatures.push_front(signature.into());
+        signatures.truncate(SIGNATURES);
+    }
+
+    pub(super) fn record(&self, request: &Request, response: &Response) {
+        let mut reel = self.0.lock();
+        if reel.position.is_some() {
+            return;
+        }
+        let mask = reel.mask();
+        let text = |bytes: &[u8]| mask.text(&String::from_utf8_lossy(bytes));
+        let header = |(name, value): &(String, Vec<u8>)| match (
+            name.as_str(),
+            text(value).split_once('='),
+        ) {
+            // Any cookie may be a session.
+            ("set-cookie", Some((cookie, _))) => (name.clone(), format!("{cookie}=[masked]")),
+            _ => (name.clone(), text(value)),
+        };
+        reel.exchanges.push(Exchange {
+            request: mask.text(&outline(request)),
+            status: response.status.as_u16(),
+            headers: response.headers.iter().map(header).collect(),
+            body: text(&response.body),
+        });
+    }
+
+    /// The recorded response; none if this is no replay.
+    ///
+    /// A replay is faster than its recording, so nothing expires in it. Therefore it may leave out requests that it has
+    /// made before, such as logins.
+    pub(super) fn play(&self, request: &Request) -> Option<Result<Response, HttpError>> {
+        let mut reel = self.0.lock();
+        let from = reel.position?;
+        let asked = reel.mask().text(&outline(request));
+        let (played, rest) = reel.exchanges.split_at(from);
+        let is_new = |next: &Exchange| played.iter().all(|it| it.request != next.request);
+        let found = rest
+            .iter()
+            .position(|next| fits(&next.request, &asked) || is_new(next));
+        let Some(skipped) = found.filter(|at| fits(&rest[*at].request, &asked)) else {
+            let recorded = rest.first().map_or("nothing more", |next| &next.request);
+            return Some(Err(HttpError::Invalid(format!(
+                "request {} is `{asked}`, but the recording has `{recorded}`; record again, or write `…` there for \
+                 what varies",
+                from + 1
+            ))));
+        };
+        let Exchange {
+            status,
+            headers,
+            body,
+            ..
+        } = rest[skipped].clone();
+        reel.position = Some(from + skipped + 1);
+        Some(Ok(Response {
+            status: StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY),
+            headers: headers
+                .into_iter()
+                .map(|(name, value)| (name, value.into()))
+                .collect(),
+            body: body.into(),
+        }))
+    }
+}
+
+impl Reel {
+    fn mask(&self) -> Mask {
+        Mask::new(self.signatures.iter().map(Vec::as_slice))
+    }
+}
+
+fn outline(request: &Request) -> String {
+    let (url, body) = (Part::outline(&request.url), Part::outline(&request.body));
+    format!("{} {url} {body}", request.method)
+        .trim_end()
+        .to_owned()
+}
+
+/// Whether a text is like a pattern in which `…` stands for anything.
+fn fits(pattern: &str, text: &str) -> bool {
+    let mut pieces = pattern.split('…');
+    let (Some(first), Some(last)) = (pieces.next(), pieces.next_back()) else {
+        return pattern == text;
+    };
+    let middle = text
+        .strip_prefix(first)
+        .and_then(|rest| rest.strip_suffix(last));
+    middle
+        .and_then(|middle| pieces.try_fold(middle, |rest, piece| Some(rest.split_once(piece)?.1)))
+        .is_some()
+}

@@ -1,0 +1,257 @@
+//! What differs in version 0.1.0 of the interfaces. Its imports are the functions of the current version under their
+//! old names, so there is one guard for both.
+
+use std::collections::HashMap;
+
+use wasmtime::component::{ComponentType, HasSelf, Lift, Linker, Lower};
+
+use crate::{
+    state::State,
+    wit::{
+        exports::portolan::dns::provider,
+        migration::exports::portolan::migration::policy,
+        portolan::plugin::{
+            clock,
+            credentials::{self, Encoding, Hash, HmacStep, Host as _, Part, Secret},
+            dns_message, http, log, settings,
+        },
+        records::exports::portolan::records::records,
+    },
+};
+
+macro_rules! link {
+    ($linker:ident, $module:ident as $name:literal) => {
+        let mut instance = $linker.instance(concat!("portolan:plugin/", $name, "@0.1.0"))?;
+        $module::add_to_linker_instance::<_, HasSelf<State>>(&mut instance, |state| state)?;
+    };
+}
+
+/// Links what every plugin may import.
+pub(crate) fn link_log(linker: &mut Linker<State>) -> wasmtime::Result<()> {
+    link!(linker, log as "log");
+    Ok(())
+}
+
+/// Links what only providers may import.
+pub(crate) fn link_outside(linker: &mut Linker<State>) -> wasmtime::Result<()> {
+    link!(linker, clock as "clock");
+    link!(linker, dns_message as "dns-message");
+    link!(linker, http as "http");
+    link!(linker, settings as "settings");
+    let mut credentials = linker.instance("portolan:plugin/credentials@0.1.0")?;
+    credentials.func_wrap("names", |mut store, ()| Ok((store.data_mut().names(),)))?;
+    credentials.func_wrap("hmac", |mut store, (chain,): (HmacChain,)| {
+        Ok((store.data_mut().hmac(chain.into()),))
+    })
+}
+
+#[derive(Clone, Copy, ComponentType, Lift)]
+#[component(enum)]
+#[repr(u8)]
+#[allow(dead_code, reason = "plugins make its values")]
+enum Algorithm {
+    #[component(name = "hmac-sha1")]
+    Sha1,
+    #[component(name = "hmac-sha256")]
+    Sha256,
+}
+
+/// With one credential, and without encodings.
+#[derive(ComponentType, Lift)]
+#[component(record)]
+struct HmacChain {
+    credential: String,
+    algorithm: Algorithm,
+    prefix: String,
+    suffix: String,
+    steps: Vec<Vec<u8>>,
+}
+
+impl From<HmacChain> for credentials::HmacChain {
+    fn from(old: HmacChain) -> Self {
+        let (name, encoding) = (old.credential, Encoding::Raw);
+        let secret = Part::Secret(Secret { name, encoding });
+        let step = |message| HmacStep {
+            message: vec![Part::Bytes(message)],
+            encoding,
+        };
+        Self {
+            hash: match old.algorithm {
+                Algorithm::Sha1 => Hash::Sha1,
+                Algorithm::Sha256 => Hash::Sha256,
+            },
+            key: vec![Part::Text(old.prefix), secret, Part::Text(old.suffix)],
+            steps: old.steps.into_iter().map(step).collect(),
+        }
+    }
+}
+
+/// With the hosts of the manifest once more.
+#[derive(ComponentType, Lift)]
+#[component(record)]
+pub(crate) struct Caps {
+    features: provider::Features,
+    #[component(name = "record-types")]
+    record_types: Vec<String>,
+    #[component(name = "max-values")]
+    max_values: u32,
+    #[component(name = "changes-per-call")]
+    changes_per_call: u32,
+    #[component(name = "settle-ms")]
+    settle_ms: u32,
+    #[component(name = "hosts")]
+    _hosts: Vec<String>,
+}
+
+impl From<Caps> for provider::Caps {
+    fn from(old: Caps) -> Self {
+        Self {
+            features: old.features,
+            record_types: old.record_types,
+            max_values: old.max_values,
+            changes_per_call: old.changes_per_call,
+            settle_ms: old.settle_ms,
+        }
+    }
+}
+
+/// Without `total`.
+#[derive(ComponentType, Lift)]
+#[component(record)]
+pub(crate) struct RecordPage {
+    sets: Vec<provider::RecordSet>,
+    next: Option<String>,
+}
+
+impl From<RecordPage> for provider::RecordPage {
+    fn from(old: RecordPage) -> Self {
+        Self {
+            sets: old.sets,
+            next: old.next,
+            total: None,
+        }
+    }
+}
+
+/// Without `plain-txt`.
+#[derive(ComponentType, Lift)]
+#[component(record)]
+pub(crate) struct Service {
+    #[component(name = "record-types")]
+    record_types: Vec<String>,
+    #[component(name = "min-ttl")]
+    min_ttl: u32,
+    #[component(name = "max-ttl")]
+    max_ttl: u32,
+    lines: Vec<String>,
+    #[component(name = "needs-default-line")]
+    needs_default_line: bool,
+    #[component(name = "settle-ms")]
+    settle_ms: u32,
+}
+
+impl From<Service> for records::Service {
+    fn from(old: Service) -> Self {
+        Self {
+            record_types: old.record_types,
+            min_ttl: old.min_ttl,
+            max_ttl: old.max_ttl,
+            lines: old.lines,
+            needs_default_line: old.needs_default_line,
+            settle_ms: old.settle_ms,
+            plain_txt: false,
+        }
+    }
+}
+
+/// Without `total`.
+#[derive(ComponentType, Lift)]
+#[component(record)]
+pub(crate) struct Page {
+    records: Vec<records::DnsRecord>,
+    next: Option<String>,
+}
+
+impl From<Page> for records::Page {
+    fn from(old: Page) -> Self {
+        Self {
+            records: old.records,
+            next: old.next,
+            total: None,
+        }
+    }
+}
+
+/// With the index of its shard, and not the id.
+#[derive(ComponentType, Lower)]
+#[component(record)]
+pub(crate) struct Node {
+    id: String,
+    shard: u32,
+    role: policy::Role,
+    reachable: bool,
+    lag: Option<u64>,
+    #[component(name = "disk-used")]
+    disk_used: Option<u64>,
+    #[component(name = "disk-total")]
+    disk_total: Option<u64>,
+    #[component(name = "memory-used")]
+    memory_used: Option<u64>,
+    #[component(name = "memory-total")]
+    memory_total: Option<u64>,
+}
+
+/// With such nodes.
+#[derive(ComponentType, Lower)]
+#[component(record)]
+pub(crate) struct Snapshot {
+    cluster: String,
+    namespace: String,
+    version: u64,
+    #[component(name = "sampled-at-ms")]
+    sampled_at_ms: u64,
+    #[component(name = "sample-age-ms")]
+    sample_age_ms: u64,
+    shards: Vec<policy::Shard>,
+    nodes: Vec<Node>,
+    statistics: Vec<policy::SlotStatistics>,
+    active: Vec<policy::ActiveMove>,
+    recent: Vec<policy::RecentMove>,
+    limits: policy::Limits,
+    excluded: Vec<policy::SlotRange>,
+    trigger: policy::Trigger,
+    seed: u64,
+}
+
+impl From<policy::Snapshot> for Snapshot {
+    fn from(new: policy::Snapshot) -> Self {
+        let indexes: HashMap<u64, u32> = new.shards.iter().map(|it| (it.id, it.index)).collect();
+        let node = |new: policy::Node| Node {
+            shard: indexes.get(&new.shard).copied().unwrap_or(u32::MAX),
+            id: new.id,
+            role: new.role,
+            reachable: new.reachable,
+            lag: new.lag,
+            disk_used: new.disk_used,
+            disk_total: new.disk_total,
+            memory_used: new.memory_used,
+            memory_total: new.memory_total,
+        };
+        Self {
+            nodes: new.nodes.into_iter().map(node).collect(),
+            cluster: new.cluster,
+            namespace: new.namespace,
+            version: new.version,
+            sampled_at_ms: new.sampled_at_ms,
+            sample_age_ms: new.sample_age_ms,
+            shards: new.shards,
+            statistics: new.statistics,
+            active: new.active,
+            recent: new.recent,
+            limits: new.limits,
+            excluded: new.excluded,
+            trigger: new.trigger,
+            seed: new.seed,
+        }
+    }
+}

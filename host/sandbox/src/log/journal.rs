@@ -1,0 +1,66 @@
+//! The last lines of each plugin, for `portolan plugin logs`.
+
+use std::{
+    collections::{HashMap, VecDeque},
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use crate::CallSite;
+
+/// The lines that are kept of each plugin, and the most bytes of one.
+const LINES: usize = 250;
+const LONGEST: usize = 2_500;
+
+/// A line that a plugin has logged or printed, or the reason why a call of it was ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogLine {
+    /// Microseconds since 1970. Each line of a plugin on a member has a larger number than the one before it.
+    pub at_us: u64,
+    /// `error`, `warn`, `info`, `debug` or `trace`.
+    pub level: String,
+    /// The binding that the call was for.
+    pub binding: String,
+    /// The function that was called.
+    pub function: String,
+    /// The message, and its fields.
+    pub text: String,
+}
+
+/// By the names of plugins, so that a new version continues the log.
+#[derive(Default)]
+pub(crate) struct Journal(Mutex<HashMap<String, VecDeque<LogLine>>>);
+
+impl Journal {
+    pub(crate) fn add(&self, at: &CallSite, level: &str, text: &str) {
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        let mut plugins = self.0.lock();
+        let lines = plugins.entry(at.plugin.clone()).or_default();
+        let earliest = lines.back().map_or(0, |last| last.at_us + 1);
+        if lines.len() == LINES {
+            lines.pop_front();
+        }
+        lines.push_back(LogLine {
+            at_us: earliest.max(now.as_micros().try_into().unwrap_or_default()),
+            level: level.to_owned(),
+            binding: at.binding.clone(),
+            function: at.function.to_owned(),
+            text: text[..text.floor_char_boundary(LONGEST)]
+                .trim_end()
+                .to_owned(),
+        });
+    }
+
+    pub(crate) fn lines(&self, plugin: &str, after_us: u64) -> Vec<LogLine> {
+        let plugins = self.0.lock();
+        let lines = plugins.get(plugin).into_iter().flatten();
+        lines
+            .filter(|line| line.at_us > after_us)
+            .cloned()
+            .collect()
+    }
+}

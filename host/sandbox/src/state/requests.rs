@@ -1,0 +1,157 @@
+//! Passes the requests of `http` and of `wasi:http` to the guard.
+
+use bytes::Bytes;
+use http::{HeaderName, HeaderValue, Method};
+use http_body_util::{BodyExt, Full, Limited};
+use wasmtime_wasi_http::{Error as WasiHttpError, RequestOptions, WasiBody, WasiHttpHooks};
+
+use super::{Outgoing, State, credentials::parts};
+use crate::{
+    guard::{HttpError, Request, Response},
+    wit::portolan::plugin::http as wit_http,
+};
+
+/// The chunk size for reading a plugin's `wasi:http` request body.
+const BODY_CHUNK: usize = 64 << 10;
+
+impl Outgoing {
+    async fn send(&self, request: Request) -> Result<wit_http::Response, wit_http::Error> {
+        let response = self.binding.guard.send(&self.budget, request).await?;
+        let text = |(name, value)| Some((name, String::from_utf8(value).ok()?));
+        Ok(wit_http::Response {
+            status: response.status.as_u16(),
+            headers: response.headers.into_iter().filter_map(text).collect(),
+            body: response.body,
+        })
+    }
+}
+
+impl wit_http::Host for State {
+    async fn send(
+        &mut self,
+        request: wit_http::Request,
+    ) -> Result<wit_http::Response, wit_http::Error> {
+        let headers = request
+            .headers
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_bytes()));
+        let request = Request::plain(method(request.method), request.url, headers, request.body)?;
+        self.hooks.send(request).await
+    }
+
+    async fn send_parts(
+        &mut self,
+        request: wit_http::PartsRequest,
+    ) -> Result<wit_http::Response, wit_http::Error> {
+        let headers = request.headers.into_iter();
+        let request = Request {
+            method: method(request.method),
+            url: parts(request.url),
+            headers: headers.map(|(name, value)| (name, parts(value))).collect(),
+            body: parts(request.body),
+        };
+        self.hooks.send(request).await
+    }
+}
+
+fn method(method: wit_http::Method) -> Method {
+    match method {
+        wit_http::Method::Get => Method::GET,
+        wit_http::Method::Head => Method::HEAD,
+        wit_http::Method::Post => Method::POST,
+        wit_http::Method::Put => Method::PUT,
+        wit_http::Method::Patch => Method::PATCH,
+        wit_http::Method::Delete => Method::DELETE,
+    }
+}
+
+impl From<HttpError> for wit_http::Error {
+    fn from(error: HttpError) -> Self {
+        match error {
+            HttpError::Denied(text) => Self::Denied(text),
+            HttpError::Invalid(text) => Self::Invalid(text),
+            HttpError::Limit(text) => Self::Limit(text),
+            HttpError::NotSent(text) => Self::NotSent(text),
+            HttpError::Interrupted(text) => Self::Interrupted(text),
+        }
+    }
+}
+
+type Sent = Result<
+    (
+        http::Response<WasiBody>,
+        Box<dyn Future<Output = Result<(), WasiHttpError>> + Send>,
+    ),
+    WasiHttpError,
+>;
+
+impl WasiHttpHooks for Outgoing {
+    fn set_host_header(&mut self) -> bool {
+        false
+    }
+
+    fn p2_outgoing_body_chunk_size(&mut self) -> usize {
+        BODY_CHUNK
+    }
+
+    fn send_request(
+        &mut self,
+        request: http::Request<WasiBody>,
+        _options: Option<RequestOptions>,
+        _processed: Box<dyn Future<Output = Result<(), WasiHttpError>> + Send>,
+    ) -> Box<dyn Future<Output = Sent> + Send> {
+        let (binding, budget) = (self.binding.clone(), self.budget.clone());
+        Box::new(async move {
+            let (parts, body) = request.into_parts();
+            // Read the whole body first. If it were streamed while the plugin still writes, plugins
+            // would sometimes fail with a reset connection.
+            let body = Limited::new(body, budget.sendable())
+                .collect()
+                .await
+                .map_err(|error| refused(format!("the request's body: {error}")))?
+                .to_bytes();
+            let headers = parts
+                .headers
+                .iter()
+                .filter(|(name, _)| **name != http::header::CONTENT_LENGTH)
+                .map(|(name, value)| (name.as_str(), value.as_bytes()));
+            let request = Request::plain(parts.method, parts.uri.to_string(), headers, body.into());
+            let request = request.map_err(|error| refused(error.to_string()))?;
+            let response =
+                binding
+                    .guard
+                    .send(&budget, request)
+                    .await
+                    .map_err(|error| match error {
+                        HttpError::NotSent(_) => WasiHttpError::DestinationUnavailable,
+                        HttpError::Interrupted(_) => WasiHttpError::ConnectionTerminated,
+                        // Only this error carries a text, and the operator needs that text.
+                        HttpError::Denied(text)
+                        | HttpError::Invalid(text)
+                        | HttpError::Limit(text) => refused(text),
+                    })?;
+            let nothing_left: Box<dyn Future<Output = Result<(), WasiHttpError>> + Send> =
+                Box::new(async { Ok(()) });
+            Ok((whole(response), nothing_left))
+        })
+    }
+}
+
+fn refused(text: String) -> WasiHttpError {
+    WasiHttpError::InternalError(Some(text))
+}
+
+fn whole(response: Response) -> http::Response<WasiBody> {
+    let body = Full::new(Bytes::from(response.body))
+        .map_err(|never| match never {})
+        .boxed_unsync();
+    let mut whole = http::Response::new(body);
+    *whole.status_mut() = response.status;
+    let header = |(name, value)| {
+        HeaderName::try_from(name)
+            .ok()
+            .zip(HeaderValue::try_from(value).ok())
+    };
+    *whole.headers_mut() = response.headers.into_iter().filter_map(header).collect();
+    whole
+}

@@ -1,0 +1,57 @@
+//! What `find-zone` has returned for the zones of a binding.
+
+use std::time::Duration;
+
+use crate::{
+    CallError, ProviderError, expiring::Expiring, wit::exports::portolan::dns::provider::ZoneRef,
+};
+
+/// How long a zone that was created again may go unnoticed while the old one still answers.
+const KEPT_FOR: Duration = Duration::from_secs(300);
+
+/// The longest handle, in bytes.
+const LONGEST: usize = 1024;
+
+/// The handles of zones, by name.
+#[derive(Default)]
+pub(crate) struct ZoneHandles(Expiring<20_000, { LONGEST + 255 }>);
+
+impl ZoneHandles {
+    /// Makes a call about a zone. `find` is awaited only if its handle is not known.
+    pub(crate) async fn with<T, F: Future<Output = Result<T, CallError>>>(
+        &self,
+        zone: &str,
+        find: impl Future<Output = Result<String, CallError>>,
+        call: impl FnOnce(ZoneRef) -> F,
+    ) -> Result<T, CallError> {
+        let name = zone.to_owned();
+        let handle = match self.0.get(zone) {
+            Some(handle) => handle,
+            None => {
+                let handle = find.await?;
+                self.0.put(name.clone(), handle.clone(), KEPT_FOR);
+                handle
+            }
+        };
+        let result = call(ZoneRef { name, handle }).await;
+        if let Some(error) = result.as_ref().err().and_then(CallError::provider) {
+            self.failed(zone, error);
+        }
+        result
+    }
+
+    /// Services answer for the id of a deleted zone in many ways, so nearly any error drops the handle.
+    pub(crate) fn failed(&self, zone: &str, error: &ProviderError) {
+        if !matches!(error, ProviderError::Throttled { .. }) {
+            self.0.remove(zone);
+        }
+    }
+}
+
+/// Rejects a handle that is too long.
+pub(crate) fn check(handle: &str) -> Result<(), String> {
+    match handle.len() {
+        ..=LONGEST => Ok(()),
+        bytes => Err(format!("the handle has {bytes} bytes, more than {LONGEST}")),
+    }
+}

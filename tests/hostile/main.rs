@@ -1,0 +1,23 @@
+//! Plugins and servers that misbehave, against the sandbox. `docs/threat-model.md` names a test for each defence.
+//!
+//! `guest` and `guest-policy` are the plugins. They do what a test tells them to.
+
+#![allow(
+    clippy::expect_used,
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "helpers of tests fail like tests"
+)]
+
+mod addresses;
+mod calls;
+mod common;
+mod credentials;
+mod dns;
+mod failures;
+mod floods;
+mod http;
+mod https;
+mod plugins;
+mod policies;
+mod state;
