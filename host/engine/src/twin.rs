@@ -90,6 +90,13 @@ impl Twin {
         self.released.notify_waiters();
     }
 
+    /// The slots that a node has sent away, and that its topology still gives to it.
+    pub fn handed_over(&self, node: &NodeAddr) -> Option<crate::SlotRange> {
+        let world = self.world.lock();
+        let node = world.nodes.get(node)?;
+        node.run.closed.filter(|slots| node.is_master_of(*slots))
+    }
+
     /// Restarts a node without its topology: it then belongs to no cluster.
     pub fn restart_without_topology(&self, node: &NodeAddr) {
         self.restart(node);

@@ -1,11 +1,12 @@
 //! Carries out migrations step by step. Each step is stored before the next one begins.
 
+mod forgotten;
 mod next;
 mod write_forbidden;
 
 use std::time::Duration;
 
-use portolan_consensus::documents::{Stored, encode};
+use portolan_consensus::documents::{Stored, encode, until_settled};
 use portolan_consensus::now_ms;
 use portolan_consensus::{Consistency, Space, Txn, Worker};
 use portolan_engine::EngineKind;
@@ -33,7 +34,7 @@ const SLOW: &str = "its source is still sending: with `migrate-type redis-comman
 #[derive(Default)]
 struct Outcome {
     events: Vec<NewEvent>,
-    /// The cluster after the step, if its topology changes.
+    /// The cluster after the step, if it is written.
     cluster: Option<Cluster>,
     /// Whether the nodes need the new topology. If slots move one by one, the nodes already know it.
     is_news: bool,
@@ -50,7 +51,8 @@ impl Shards {
     ) {
         let mut turn = 0;
         while !ended.is_cancelled() {
-            let stepped = self.step(place, turn, &worker).await;
+            // No pause after a lost race: slots may have arrived, and wait for their topology.
+            let stepped = until_settled(|| self.step(place, turn, &worker)).await;
             worker.report(&stepped);
             if let Ok(true) = stepped {
                 continue;
@@ -106,6 +108,8 @@ impl Shards {
         self.commit_with(place, txn, &outcome.events).await?;
         if let Some(after) = outcome.cluster.filter(|_| outcome.is_news) {
             self.push_to_all(place, &after, false).await;
+            self.warn_if_forgotten(place, &cluster.document, &job)
+                .await?;
         }
         Ok(again)
     }
@@ -123,6 +127,8 @@ fn apply(next: Next, entry: &mut Job, cluster: &Cluster) -> Outcome {
             entry.enter(JobState::Starting);
             let text = format!("slots {} are moving", entry.slots);
             tell(EventKind::MigrationStarted, text);
+            // Unchanged, so that of this and a requested failover only one is committed.
+            outcome.cluster = Some(cluster.clone());
         }
         Next::State(state) => {
             if state == JobState::Cancelled {

@@ -80,6 +80,7 @@ impl Shards {
             index,
             master: &master,
             replica: &replica,
+            force,
         };
         if !master_answers {
             let probe = seen(&stored.document, &probes, &replica.id);
@@ -102,7 +103,7 @@ impl Shards {
             self.has_taken_over(&change, &pushed).await?;
             return Ok((replica.id, pushed));
         }
-        let pushed = self.hold_back_and_carry_out(&change, force).await?;
+        let pushed = self.hold_back_and_carry_out(&change).await?;
         Ok((replica.id, pushed))
     }
 
@@ -169,16 +170,13 @@ impl Shards {
 
     /// Pauses the master's writes until both the master and the replica know their new roles. The other nodes
     /// learn of the change afterwards, so they do not prolong the pause.
-    async fn hold_back_and_carry_out(
-        &self,
-        change: &Change<'_>,
-        force: bool,
-    ) -> Result<Push, ShardsError> {
+    async fn hold_back_and_carry_out(&self, change: &Change<'_>) -> Result<Push, ShardsError> {
         let Change {
             place,
             stored,
             master,
             replica,
+            force,
             ..
         } = *change;
         let access = self.secrets.access(master)?;
@@ -233,6 +231,7 @@ impl Shards {
             index,
             master,
             replica,
+            force,
         } = *change;
         let text = format!(
             "{} takes over shard {index} from {}, as requested{given_up}",
@@ -246,6 +245,10 @@ impl Shards {
                 return Err(ShardsError::Conflict(format!(
                     "the cluster has changed meanwhile, and shard {index} was not failed over: try again"
                 )));
+            }
+            if !force {
+                // One may have started since the first look. A later start writes the cluster, and wins the race.
+                self.nothing_moves(place, &now.document, index).await?;
             }
             for (_, node) in stored.document.nodes() {
                 now.document
@@ -344,6 +347,7 @@ struct Change<'a> {
     index: usize,
     master: &'a Node,
     replica: &'a Node,
+    force: bool,
 }
 
 /// The probe of a node; `probes` are in the order of [`Cluster::nodes`].

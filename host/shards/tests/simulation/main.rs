@@ -16,6 +16,7 @@
 mod driver;
 mod end;
 mod history;
+mod races;
 mod stage;
 mod trace;
 mod writer;

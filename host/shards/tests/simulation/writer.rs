@@ -21,9 +21,20 @@ const PAUSE: Duration = Duration::from_millis(3);
 #[derive(Default)]
 pub(crate) struct Promises {
     pub(crate) kept: Mutex<BTreeMap<String, (String, NodeAddr)>>,
+    /// Slots whose source failed between sending them and getting the new topology, with the nodes of its shard.
+    /// What those accept afterwards can be lost, as docs/clusters.md says. Earlier writes, and the target's, must stay.
+    pub(crate) forgotten: Mutex<Vec<(SlotRange, Vec<NodeAddr>)>>,
 }
 
 impl Promises {
+    fn is_forgotten(&self, key: &str, by: &NodeAddr) -> bool {
+        let slot = hash_slot(key);
+        let forgotten = self.forgotten.lock();
+        forgotten.iter().any(|(slots, nodes)| {
+            (slots.first()..=slots.last()).contains(&slot) && nodes.contains(by)
+        })
+    }
+
     /// Drops the keys of some slots that are missing.
     pub(crate) fn give_up(&self, slots: &SlotSet, find: impl Fn(&str) -> Option<String>) {
         self.kept.lock().retain(|key, (value, _)| {
@@ -46,7 +57,7 @@ pub(crate) fn write(stage: Arc<Stage>, promises: Arc<Promises>, seed: u64) -> Jo
             if let Ok(node) = stage.twin.set(known, &key, &value) {
                 let after = stage.stored().await;
                 let is_master = |cluster| owner(cluster, &key) == Some(&node);
-                if is_master(&before) && is_master(&after) {
+                if is_master(&before) && is_master(&after) && !promises.is_forgotten(&key, &node) {
                     promises.kept.lock().insert(key, (value, node));
                 }
             }

@@ -370,11 +370,21 @@ async fn a_change_that_does_not_stay_is_not_repeated_for_ever() {
         "{} tries",
         rig.twin.apply_calls()
     );
-    let status = rig.status().await;
-    assert!(
-        status.troubles[0].reason.contains("does not stay"),
-        "{status:?}"
-    );
+    // A round that tries again has no trouble to report.
+    let reported = async {
+        while !rig
+            .status()
+            .await
+            .troubles
+            .iter()
+            .any(|it| it.reason.contains("does not stay"))
+        {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), reported)
+        .await
+        .expect("the trouble is reported");
     work.stop().await;
 }
 

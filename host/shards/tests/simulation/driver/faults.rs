@@ -59,6 +59,7 @@ impl Driver {
                 let keeps = self.below(3) > 0;
                 self.trace
                     .note(format!("{node} restarts (keeps its topology: {keeps})"));
+                self.may_forget(node, &nodes);
                 return if keeps {
                     twin.restart(node);
                 } else {
@@ -74,7 +75,18 @@ impl Driver {
             Fault::Loading => twin.set_loading(node, true),
             Fault::Refuses => twin.refuse_pushes(node, true),
         }
+        if fault != Fault::Refuses {
+            self.may_forget(node, &nodes);
+        }
         self.faults.push((node.clone(), fault));
+    }
+
+    /// A node of this shard restarts, or may be replaced.
+    fn may_forget(&self, node: &NodeAddr, shard: &[NodeAddr]) {
+        if let Some(slots) = self.stage.twin.handed_over(node) {
+            self.trace.note(format!("{node} had just sent {slots}"));
+            self.promises.forgotten.lock().push((slots, shard.to_vec()));
+        }
     }
 
     pub(super) fn mend(&mut self) {
