@@ -29,6 +29,16 @@ examples: packages plugins
 	cargo build --workspace $(WRAPPER) --bin portolan
 	cargo test --workspace $(WRAPPER) --test blackbox plugin_authors -- --include-ignored
 
+## The gateways for external-dns and ACME, with lego, certbot, Pebble and BIND.
+.PHONY: gateways
+gateways: packages plugins
+	cargo build --workspace $(WRAPPER) --bin portolan
+	PYTHONPATH=tests/python "$$(tests/python.sh tests/python)" -m pytest -q -p no:cacheprovider tests/gateways
+
+## Write docs/openapi.json anew, after a change of the API.
+openapi:
+	PORTOLAN_OPENAPI=1 cargo $(RUNNER) --workspace --lib the_copy_of_the_description
+
 ## The interfaces in wit/, as wasm-tools, wit-bindgen, componentize-py and jco read them. Needs Node.js 20.
 wit: packages
 	tests/wit/check.sh
@@ -66,7 +76,7 @@ faults:
 	  cargo test --workspace --test faults -- --nocapture whatever_happens
 
 ## Compare with etcd in the same run: a table, and target/bench/etcd.json. `BENCH=steer make bench` measures
-## that part alone: write, read, secure, probe, steer, move, vendor, large, query or plugin.
+## that part alone: write, read, secure, probe, steer, move, vendor, large, query, plugin or watch.
 bench: packages plugins
 	cargo build --release --workspace --bin portolan --bin bench
 ifneq ($(filter plugin,$(or $(BENCH),plugin)),)
@@ -75,7 +85,7 @@ ifneq ($(filter plugin,$(or $(BENCH),plugin)),)
 	  [ -d $$language ] || ../release/portolan plugin new --lang $$language $$language; \
 	  ../release/portolan plugin build $$language || exit; done
 endif
-	target/release/bench $(BENCH:%=--operations %)
+	ulimit -n $$(ulimit -Hn); target/release/bench $(BENCH:%=--operations %)
 
 ## `make lint wit test` with clippy as the compiler of what is tested, so that nothing is compiled twice.
 gate: export CLIPPY_ARGS := -Dwarnings

@@ -7,7 +7,7 @@
 //! Beside that: what TLS and tokens cost, how many nodes of sharded clusters one core probes in a second, how
 //! DNS steering does with many zones and with a large one, how fast it moves a line, how many requests its
 //! providers make of their services, and how many DNS queries the embedded server answers beside BIND, Knot and
-//! PowerDNS, and what plugins cost.
+//! PowerDNS, and what plugins and watchers cost.
 //! `--operations steer` measures one of them alone.
 
 #![forbid(unsafe_code)]
@@ -34,6 +34,7 @@ mod steer;
 mod system;
 mod targets;
 mod vendors;
+mod watch;
 
 use std::fs;
 use std::path::PathBuf;
@@ -76,7 +77,7 @@ struct Arguments {
     #[arg(
         long, value_delimiter = ',',
         default_values = [
-            "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query", "plugin",
+            "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query", "plugin", "watch",
         ],
     )]
     operations: Vec<Operation>,
@@ -182,6 +183,12 @@ async fn main() {
         None
     };
 
+    let watch = if arguments.operations.contains(&Operation::Watch) {
+        watch::measure(&directory, &arguments).await
+    } else {
+        vec![]
+    };
+
     let mut systems = vec![];
     if arguments.workloads().next().is_some() {
         progress("starting the groups");
@@ -243,6 +250,7 @@ async fn main() {
         queries,
         secure,
         plugins,
+        watch,
         keys: arguments.keys,
     };
     report.print();

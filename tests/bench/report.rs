@@ -16,6 +16,7 @@ use crate::secure::Secure;
 use crate::steer::Steer;
 use crate::targets::{PROBES, judge, rate_goal};
 use crate::vendors::{Effort, Manners};
+use crate::watch::{self, Watched};
 
 const MEBIBYTE: f64 = 1_048_576.0;
 
@@ -43,6 +44,7 @@ pub(crate) struct Report {
     pub(crate) moves: Vec<Move>,
     pub(crate) vendors: Vec<Manners>,
     pub(crate) plugins: Option<Plugins>,
+    pub(crate) watch: Vec<Watched>,
     pub(crate) large: Option<Large>,
     pub(crate) queries: Vec<Queries>,
     pub(crate) secure: Option<Secure>,
@@ -110,6 +112,7 @@ impl Report {
         self.print_vendors();
         self.large.iter().for_each(print_large);
         self.plugins.iter().for_each(Plugins::print);
+        watch::print(&self.watch);
         print_queries(&self.queries);
         self.print_verdicts();
     }

@@ -46,6 +46,8 @@ pub(crate) enum Operation {
     Secure,
     /// Not sent to a group: plugins are loaded and called.
     Plugin,
+    /// Writes beside many watchers, with a group of its own.
+    Watch,
 }
 
 impl System {

@@ -258,10 +258,11 @@ async fn answers(client: &Client, search: &mut Search) {
         ("{cluster}", "c"),
         ("{shard}", "0"),
         ("{id}", "1"),
+        ("{key}", "key"),
     ];
     let mut holders = 0;
     for route in routes() {
-        if route.method != "GET" || route.template == "/raft/peer" {
+        if route.method != "GET" || ["/raft/peer", "/api/v1/kv/watch"].contains(&&*route.template) {
             continue;
         }
         let path = names

@@ -38,6 +38,19 @@ impl Addresses {
         Client::new(self.0.lock().expect("no holder panics")[place].clone())
     }
 
+    /// The answer of the member whose turn it is, if one comes soon.
+    pub(crate) async fn ask(
+        &self,
+        turn: usize,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> Option<Reply> {
+        let client = self.client(turn % self.len());
+        let answer = client.send(method, path, &[], body.to_owned());
+        timeout(Duration::from_secs(2), answer).await.ok()?.ok()
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.0.lock().expect("no holder panics").len()
     }

@@ -4,7 +4,7 @@
 //! through all members while processes die and are suspended, disks fill up, forget and lie, and members
 //! are cut off from one another ([`plan`]). After every schedule the group must be whole again, its
 //! clients' history must be that of one register per key ([`history`]), and watchers must have seen each
-//! event once ([`watchers`]).
+//! event once ([`watchers`], [`key_watchers`]). No lease may end early ([`leases`]).
 //!
 //! A fault stays within what Raft allows for: a majority keeps its data. A member that cannot go on (a
 //! damaged log, an empty directory) is repaired as its error tells the operator to ([`group`]).
@@ -19,6 +19,8 @@
 mod clients;
 mod group;
 mod history;
+mod key_watchers;
+mod leases;
 mod plan;
 mod watchers;
 
@@ -28,6 +30,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clients::Clients;
 use group::{Group, Program};
+use key_watchers::KeyWatchers;
+use leases::Holders;
 use plan::{Fault, Step, plan};
 use portolan_tests::Disk;
 use tokio::time::sleep;
@@ -59,6 +63,8 @@ async fn play(seed: u64, end: Instant) {
     let mut group = Group::start(Program::Portolan, seed).await;
     let clients = Clients::start(CLIENTS, seed, group.addresses());
     let watchers = Watchers::start(group.addresses());
+    let key_watchers = KeyWatchers::start(group.addresses());
+    let holders = Holders::start(group.addresses(), seed);
     let has_disks = group.has_disks();
     let left_out = |fault: Fault| fault.needs_disk() && !has_disks;
     for step in plan(seed) {
@@ -88,6 +94,8 @@ async fn play(seed: u64, end: Instant) {
         }
     }
     let operations = clients.stop().await;
+    key_watchers.check().await;
+    holders.check().await;
     group.agree().await;
     watchers.check().await;
     if let Err(sentence) = history::check(&operations) {

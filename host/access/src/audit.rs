@@ -8,6 +8,7 @@ use portolan_consensus::documents::{Document, decode};
 use portolan_consensus::{
     Consistency, Key, Member, Record, Revision, Scan, Space, Watch, WatchError,
 };
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::access::Access;
@@ -19,7 +20,7 @@ pub(crate) const PREFIX: &str = "audit/";
 pub(crate) const REFUSED: &str = "-refused";
 
 /// One request that changed something, or was refused. It never has a body, a query or a credential.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AuditEntry {
     /// Orders entries by their time: `1795292134123-1-000042`.
     #[serde(default)]
@@ -60,7 +61,7 @@ impl AuditEntry {
 }
 
 /// Entries of the audit, oldest first.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct AuditPage {
     /// The entries.
     pub entries: Vec<AuditEntry>,

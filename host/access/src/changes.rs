@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use portolan_consensus::documents::{DocumentError, Stored, encode, until_settled};
 use portolan_consensus::{Consistency, Error as StoreError, Revision, Space, Txn, now_ms};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::access::Access;
@@ -18,7 +19,7 @@ use crate::token::{PREFIX, Token};
 const MAX_SUBJECT: usize = 64;
 
 /// A token to create.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewToken {
     /// Its name, which must be free.
@@ -34,7 +35,7 @@ pub struct NewToken {
 }
 
 /// A token as it is listed. Nothing in it lets anybody in.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct TokenView {
     /// Its name.
     pub name: String,
@@ -74,7 +75,7 @@ impl TokenView {
 }
 
 /// A role with its name.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RoleView {
     /// Its name.
     pub name: String,

@@ -10,6 +10,8 @@ pub enum Target<'a> {
     All,
     /// One key, zone, or `namespace/cluster`. `namespace/` stands for the whole namespace.
     One(&'a str),
+    /// All keys that begin like this.
+    Prefix(&'a str),
     /// Something that only the body names. Whoever reads the body must decide again.
     Unread,
 }
@@ -40,6 +42,7 @@ pub fn decide(role: &Role, scope: Scope, verb: Verb, target: Target<'_>) -> Resu
             || match target {
                 Target::All => false,
                 Target::One(name) => rule.only.iter().any(|pattern| pattern.matches(name)),
+                Target::Prefix(prefix) => rule.only.iter().any(|pattern| pattern.covers(prefix)),
                 Target::Unread => true,
             };
         if covers {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::{Arc, LazyLock};
 
 use portolan_consensus::Revision;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::decide::{Missing, Target, decide};
@@ -11,8 +12,9 @@ use crate::role::{BUILT_IN, Role, Rule, built_in};
 use crate::scope::{Scope, Verb};
 
 /// How a client has proved who it is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "IdentityKind")]
 pub enum Kind {
     /// With a token of the group.
     Token,
@@ -117,6 +119,9 @@ impl Identity {
         let only = only.collect::<Vec<_>>().join(", ");
         match target {
             Target::One(name) => format!("{may_not} the {item} {name:?}, only {only}"),
+            Target::Prefix(prefix) => {
+                format!("{may_not} every {item} that begins with {prefix:?}, only {only}")
+            }
             Target::All | Target::Unread => format!(
                 "may only {} {only}, and this request is not about one {item}",
                 verb.word()
@@ -129,6 +134,7 @@ impl Identity {
         if built_in(&self.role_name).is_none() {
             let more = match target {
                 Target::One(name) if scope.item().is_some() => format!("{scope}:{verb}:{name}"),
+                Target::Prefix(prefix) => format!("{scope}:{verb}:{prefix}*"),
                 _ => format!("{scope}:{verb}"),
             };
             let rules = self.role.rules.iter().flat_map(Rule::texts).chain([more]);

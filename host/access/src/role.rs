@@ -6,6 +6,7 @@ use std::str::FromStr;
 use std::sync::{Arc, LazyLock};
 
 use portolan_consensus::documents::Document;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::scope::{Scope, Verb};
@@ -16,7 +17,7 @@ const MAX_RULES: usize = 64;
 const MAX_TEXT: usize = 4096;
 
 /// What the holders of a role may do: whatever one of its rules allows, and nothing else.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Role {
     /// For people.
@@ -29,7 +30,7 @@ pub struct Role {
 impl Document for Role {}
 
 /// Allows some verbs in one scope. As text: `dns:read,write`, `dns:write:example.com`, `keys:read:shop/*`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Rule {
     /// The part of the API.
@@ -43,7 +44,7 @@ pub struct Rule {
 
 /// One name, or with a `*` at its end every name that begins like this. Names are keys, zones, or
 /// `namespace/cluster`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct Pattern(String);
 
@@ -51,6 +52,11 @@ impl Pattern {
     /// A pattern from its text.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
+    }
+
+    /// Whether every name that begins like this is selected.
+    pub fn covers(&self, prefix: &str) -> bool {
+        self.0.ends_with('*') && self.matches(prefix)
     }
 
     /// Whether a name is selected.

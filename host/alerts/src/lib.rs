@@ -36,7 +36,7 @@ pub use error::WebhookError;
 pub use message::{Condition, Message, MessageState};
 pub use sender::{SendError, SendOptions, Sender};
 pub use template::Template;
-pub use webhook::{Webhook, WebhookFormat, WebhookView};
+pub use webhook::{Webhook, WebhookFormat, WebhookSpec, WebhookView};
 
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,6 @@
 //! Templates: an operator's own text or body for messages.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -13,7 +14,7 @@ const DEFAULT: &str = "[{state}] {kind} {subject}: {summary} (since {since})";
 /// The placeholders are `{summary}`, `{kind}`, `{subject}`, `{since}` and `{state}`; `{{` and `}}` are
 /// braces. A text becomes the text of the message. An object is sent as the whole body, in any format that
 /// the service accepts: Slack's blocks, DingTalk's markdown, Feishu's cards, or another service's own.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     untagged,
     expecting = "a template is a text, or a JSON object that is sent as the body"

@@ -5,6 +5,7 @@ use std::fmt;
 
 use portolan_consensus::Objects;
 use portolan_dns::is_global;
+use schemars::JsonSchema;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -18,7 +19,7 @@ const SET: &str = "set";
 const MAX_NAME: usize = 63;
 
 /// The kind of service that a webhook belongs to.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum WebhookFormat {
     /// Any service that accepts JSON with `state` (`firing` or `resolved`), `kind`, `subject`, `summary`,
@@ -52,7 +53,7 @@ pub struct Webhook {
 }
 
 /// A webhook without its secrets, for answers. It can be sent back as a request.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 pub struct WebhookView {
     /// Its name.
     pub name: String,
@@ -72,17 +73,20 @@ pub struct WebhookView {
     pub allow_private: bool,
 }
 
-#[derive(Deserialize)]
+/// A webhook, as a request gives it.
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct WebhookSpec {
+pub struct WebhookSpec {
     #[serde(default)]
     name: Option<String>,
+    #[schemars(with = "String")]
     url: SecretString,
     #[serde(default)]
     format: WebhookFormat,
     #[serde(default)]
     template: Option<Template>,
     #[serde(default)]
+    #[schemars(with = "Option<String>")]
     secret: Option<SecretString>,
     #[serde(default)]
     kinds: BTreeSet<String>,

@@ -5,9 +5,10 @@ pub(crate) mod audit;
 use std::sync::Arc;
 
 use axum::extract::State;
-use axum::response::Response;
+use axum::response::{NoContent, Response};
 use http::{HeaderValue, StatusCode, header};
 use portolan_access::{Kind, NewToken, Role, RoleView, Rule, TokenView};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::guard::Note;
@@ -18,7 +19,7 @@ use crate::{ApiError, ApiState};
 
 type Shared = State<Arc<ApiState>>;
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Me {
     name: String,
     /// How the client has proved who it is.
@@ -28,19 +29,19 @@ pub(crate) struct Me {
     rules: Vec<Rule>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Tokens {
     tokens: Vec<TokenView>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Roles {
     roles: Vec<RoleView>,
 }
 
 /// A new token. This is the only answer that ever has the secret.
-#[derive(Serialize)]
-struct Created<'a> {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct CreatedToken<'a> {
     #[serde(flatten)]
     view: &'a TokenView,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -73,7 +74,7 @@ pub(crate) async fn create_token(
 ) -> Result<Response, ApiError> {
     let by = client.identity.name();
     let (view, token) = state.access.create_token(new, by).await?;
-    let created = Created {
+    let created = CreatedToken {
         view: &view,
         token: token.as_ref().map(|token| token.expose()),
     };
@@ -89,9 +90,9 @@ pub(crate) async fn create_token(
 pub(crate) async fn revoke_token(
     State(state): Shared,
     Names(name): Names,
-) -> Result<StatusCode, ApiError> {
+) -> Result<NoContent, ApiError> {
     state.access.revoke_token(&name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(NoContent)
 }
 
 /// `GET /api/v1/access/roles`
@@ -114,7 +115,7 @@ pub(crate) async fn set_role(
 pub(crate) async fn delete_role(
     State(state): Shared,
     Names(name): Names,
-) -> Result<StatusCode, ApiError> {
+) -> Result<NoContent, ApiError> {
     state.access.delete_role(&name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(NoContent)
 }

@@ -7,23 +7,26 @@ use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use portolan_consensus::{MemberId, MembershipChange};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::members::add_standby;
+use crate::openapi::{Operation, Reply};
 use crate::{ApiError, ApiState, check_address, json};
 
 /// Larger than any list of members.
 const BODY_LIMIT: usize = 64 << 10;
 
 /// A new learner: its id, its address and, if it is reached over TLS, the code that it shows.
-#[derive(Deserialize)]
-struct Learner(MemberId, String, #[serde(default)] Option<String>);
+#[derive(Deserialize, JsonSchema)]
+#[schemars(extend("minItems" = 2))]
+pub(crate) struct Learner(MemberId, String, #[serde(default)] Option<String>);
 
 /// `POST /add-learner`: `[2, "127.0.0.1:21002"]`, and a standby's code as a third item beyond loopback.
 pub(crate) async fn add_learner(
     State(state): State<Arc<ApiState>>,
     request: Request,
-) -> Result<Response, ClusterError> {
+) -> Result<NewMembership, ClusterError> {
     let body = json::read(request, BODY_LIMIT).await?;
     let Learner(id, address, code) = json::parse(
         &body,
@@ -31,27 +34,36 @@ pub(crate) async fn add_learner(
     )?;
     check_address(&address).map_err(|error| ApiError::invalid(error.to_string()).at("[1]"))?;
     let change = add_standby(&state.member, id, address, code, "[2]").await?;
-    Ok(changed(change))
+    Ok(NewMembership { change })
 }
 
 /// `POST /change-membership`: `[1, 2]`
 pub(crate) async fn change_membership(
     State(state): State<Arc<ApiState>>,
     request: Request,
-) -> Result<Response, ClusterError> {
+) -> Result<NewMembership, ClusterError> {
     let body = json::read(request, BODY_LIMIT).await?;
     let ids: BTreeSet<MemberId> = json::parse(&body, "the voters' ids: [<id>, ...]")?;
     let change = state.member.change_membership(ids).await?;
-    Ok(changed(change))
+    Ok(NewMembership { change })
 }
 
-fn changed(change: MembershipChange) -> Response {
-    #[derive(Serialize)]
-    struct Answer {
-        #[serde(rename = "Ok")]
-        ok: MembershipChange,
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct NewMembership {
+    #[serde(rename = "Ok")]
+    change: MembershipChange,
+}
+
+impl IntoResponse for NewMembership {
+    fn into_response(self) -> Response {
+        json::exact(StatusCode::OK, &self)
     }
-    json::exact(StatusCode::OK, &Answer { ok: change })
+}
+
+impl Reply for NewMembership {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.answers::<Self>(200);
+    }
 }
 
 /// A failed membership call: `{"Err":{"code","message","at"?}}`.

@@ -1,5 +1,6 @@
 //! DNS steering: `/api/v1/dns/…`. The steering crate checks the bodies and reports where they are wrong.
 
+mod bodies;
 pub(crate) mod events;
 mod grants;
 pub(crate) mod services;
@@ -10,20 +11,22 @@ pub(crate) mod webhooks;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
-use axum::response::{IntoResponse, Response};
+use axum::response::NoContent;
 use http::StatusCode;
-use portolan_consensus::Revision;
 use portolan_nameserver::{delete_zone, served_zones};
 use portolan_steering::{
-    AccountZones, BindingView, HistoryEntry, PlanView, RecordsView, ZoneChange, ZoneStatus,
-    ZoneView,
+    AccountZones, BindingSpec, BindingView, HistoryEntry, PlanView, RecordsView, ZoneChange,
+    ZoneStatus, ZoneView,
 };
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use self::bodies::{Patch, Unparsed};
 use crate::identity::Client;
 use crate::json::{self, Json};
-use crate::params::{Expected, Force, Names, Params, set_etag};
+use crate::params::{Expected, Force, Names, Params};
+use crate::replies::{Accepted, Document};
 use crate::{ApiError, ApiState};
 
 type Shared = State<Arc<ApiState>>;
@@ -32,58 +35,47 @@ type Shared = State<Arc<ApiState>>;
 const RECORDS_LIMIT: usize = 32 << 20;
 
 /// `?allow_empty=true` accepts an empty list, which deletes all records that the old list had in the zone.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct AllowEmpty {
     allow_empty: bool,
 }
 
 /// `?zone=example.com` selects one zone.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct OneZone {
     zone: Option<String>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct ProviderList {
     providers: Vec<BindingView>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Plans {
     zones: Vec<PlanView>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Statuses {
     zones: Vec<ZoneStatus>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Changes {
     changes: Vec<HistoryEntry>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Zones {
     zones: Vec<ZoneView>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct AllChanges {
     changes: Vec<ZoneChange>,
-}
-
-/// A document and its revision, which becomes the answer's `ETag`.
-pub(crate) struct Document<T>(T, Revision);
-
-impl<T: Serialize> IntoResponse for Document<T> {
-    fn into_response(self) -> Response {
-        let mut response = Json(self.0).into_response();
-        set_etag(response.headers_mut(), self.1);
-        response
-    }
 }
 
 impl From<BindingView> for Document<BindingView> {
@@ -130,7 +122,7 @@ pub(crate) async fn put_provider(
     Names(name): Names,
     Params(Force { force }): Params<Force>,
     Expected(revision): Expected,
-    Json(body): Json<Value>,
+    Unparsed(body, _): Unparsed<BindingSpec>,
 ) -> Result<Document<BindingView>, ApiError> {
     let revision = grants::check(&state, &client, &name, &body, revision).await?;
     Ok(state
@@ -147,7 +139,7 @@ pub(crate) async fn patch_provider(
     Names(name): Names,
     Params(Force { force }): Params<Force>,
     Expected(revision): Expected,
-    Json(patch): Json<Value>,
+    Unparsed(patch, _): Unparsed<Patch<BindingSpec>>,
 ) -> Result<Document<BindingView>, ApiError> {
     let revision = grants::check(&state, &client, &name, &patch, revision).await?;
     Ok(state
@@ -163,12 +155,12 @@ pub(crate) async fn delete_provider(
     Names(name): Names,
     Params(Force { force }): Params<Force>,
     Expected(revision): Expected,
-) -> Result<StatusCode, ApiError> {
+) -> Result<NoContent, ApiError> {
     state
         .steering
         .delete_binding(&name, revision, force)
         .await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(NoContent)
 }
 
 /// `GET /api/v1/dns/zones/{zone}/records`
@@ -217,7 +209,7 @@ pub(crate) async fn zones(State(state): Shared) -> Result<Json<Zones>, ApiError>
 pub(crate) async fn remove_zone(
     State(state): Shared,
     Names(zone): Names,
-) -> Result<StatusCode, ApiError> {
+) -> Result<NoContent, ApiError> {
     let (zone, provider) = state.steering.provider_of(&zone).await?;
     if let Some(provider) = provider {
         return Err(ApiError::new(
@@ -235,7 +227,7 @@ pub(crate) async fn remove_zone(
     }
     let sets = delete_zone(&state.member, &zone).await?;
     tracing::info!(%zone, sets, "zone removed from the embedded DNS server");
-    Ok(StatusCode::NO_CONTENT)
+    Ok(NoContent)
 }
 
 /// `GET /api/v1/dns/history`: the last changes in all zones.
@@ -248,9 +240,9 @@ pub(crate) async fn histories(State(state): Shared) -> Result<Json<AllChanges>, 
 pub(crate) async fn apply(
     State(state): Shared,
     Params(OneZone { zone }): Params<OneZone>,
-) -> Result<(StatusCode, Json<Plans>), ApiError> {
+) -> Result<Accepted<Plans>, ApiError> {
     let zones = state.steering.apply(zone.as_deref()).await?;
-    Ok((StatusCode::ACCEPTED, Json(Plans { zones })))
+    Ok(Accepted(Plans { zones }))
 }
 
 /// `GET /api/v1/dns/plan`: the changes that are due now. Changes nothing.

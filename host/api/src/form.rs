@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 
 use crate::ApiError;
 use crate::cluster::ClusterError;
-use crate::kv::{ReadError, WriteError};
+use crate::kv_contract::{ReadError, WriteError};
 
 /// The form of a route's errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

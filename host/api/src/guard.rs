@@ -15,7 +15,7 @@ use portolan_dns::ZoneName;
 
 use crate::connection::Connection;
 use crate::identity::{Client, identify};
-use crate::methods::Methods;
+use crate::route::Route;
 use crate::{ApiError, ApiState, Hosts};
 
 /// The guard of one route.
@@ -38,7 +38,7 @@ enum Item {
     ZoneQuery,
     /// `{namespace}` and perhaps `{cluster}` in the path.
     Cluster,
-    /// A key in the body. The handler decides again.
+    /// Keys, in the path or in the body. The handler decides again.
     Key,
 }
 
@@ -59,24 +59,24 @@ pub(crate) struct Refused {
 }
 
 impl Guard {
-    pub(crate) fn new(
-        state: &ApiState,
-        scope: Scope,
-        template: &'static str,
-        methods: &Methods,
-    ) -> Self {
-        let is_public = methods.can_be_public && state.access.has_public_status();
+    pub(crate) fn new(state: &ApiState, route: &Route) -> Self {
+        let (scope, template) = (route.scope, &route.template);
+        let is_public = route.can_be_public && state.access.has_public_status();
         let scope = if is_public { Scope::Public } else { scope };
         let item = match scope {
             Scope::Keys => Item::Key,
-            _ if methods.has_zone_query => Item::ZoneQuery,
+            _ if route.has_zone_query => Item::ZoneQuery,
             _ if template.contains("{zone}") => Item::Zone,
             _ if template.contains("{namespace}") => Item::Cluster,
             _ => Item::None,
         };
         Self {
             scope,
-            verbs: methods.verbs.clone(),
+            verbs: route
+                .endpoints
+                .iter()
+                .map(|it| (it.method.clone(), it.verb))
+                .collect(),
             item,
             access: Arc::clone(&state.access),
             hosts: Arc::clone(&state.hosts),
@@ -152,6 +152,11 @@ impl Guard {
             identity,
             record,
         })
+    }
+
+    /// Whether the route's requests are work that clients ask for.
+    pub(crate) fn is_traced(&self) -> bool {
+        !matches!(self.scope, Scope::Public | Scope::Peers | Scope::Metrics)
     }
 
     /// Whether a client that has passed would still be let in.

@@ -8,25 +8,28 @@ use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse, Response};
 use http::StatusCode;
 use portolan_access::LoginError;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::accept::Accept;
 use crate::guard::may_read_details;
-use crate::{ApiError, ApiState, json};
+use crate::json::Json;
+use crate::openapi::Operation;
+use crate::{ApiError, ApiState};
 
-#[derive(Serialize)]
-struct Health {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Health {
     status: &'static str,
 }
 
 /// `GET /healthz`: 200 as long as the process answers. It checks nothing else: an orchestrator restarts a
 /// process that is not alive, and a restart does not bring back a lost leader.
-pub(crate) async fn healthz() -> Response {
-    json::answer(StatusCode::OK, &Health { status: "alive" })
+pub(crate) async fn healthz() -> Json<Health> {
+    Json(Health { status: "alive" })
 }
 
-#[derive(Serialize)]
-struct Ready {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Ready {
     status: &'static str,
     /// Mix-ups of members, such as another process that answers for one. The member works, but needs an
     /// operator's attention.
@@ -38,7 +41,7 @@ struct Ready {
 pub(crate) async fn readyz(
     State(state): State<Arc<ApiState>>,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> Result<Json<Ready>, ApiError> {
     let has_details = may_read_details(&state.access, request).await?;
     let not_ready = |reason: String| {
         let reason = match has_details {
@@ -60,7 +63,7 @@ pub(crate) async fn readyz(
             false => Vec::new(),
         },
     };
-    Ok(json::answer(StatusCode::OK, &ready))
+    Ok(Json(ready))
 }
 
 /// `GET /` and `GET /v1`: the version and the member's id, as a page for browsers and as a line of text for
@@ -86,4 +89,9 @@ pub(crate) async fn root(
     } else {
         format!("portolan {version}, member {id}\n").into_response()
     })
+}
+
+pub(crate) fn describe_root(operation: &mut Operation<'_>) {
+    operation.answers_with("text/plain");
+    operation.answers_with("text/html");
 }

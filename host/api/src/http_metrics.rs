@@ -40,9 +40,9 @@ impl HttpMetrics {
         Ok(Self { requests, seconds })
     }
 
-    pub(crate) fn route(&self, template: &'static str) -> RouteMetrics {
+    pub(crate) fn route(&self, template: &str) -> RouteMetrics {
         RouteMetrics {
-            template,
+            template: template.to_owned(),
             requests: self.requests.clone(),
             seconds: self.seconds.clone(),
             methods: Default::default(),
@@ -52,7 +52,7 @@ impl HttpMetrics {
 
 /// The metrics of one route. The series of successful requests are looked up only once.
 pub(crate) struct RouteMetrics {
-    template: &'static str,
+    template: String,
     requests: IntCounterVec,
     seconds: HistogramVec,
     methods: [OnceLock<MethodMetrics>; METHODS.len()],
@@ -76,15 +76,15 @@ impl RouteMetrics {
         let metrics = self.methods[index].get_or_init(|| MethodMetrics {
             ok: self
                 .requests
-                .with_label_values(&[name, self.template, "200"]),
-            seconds: self.seconds.with_label_values(&[name, self.template]),
+                .with_label_values(&[name, &self.template, "200"]),
+            seconds: self.seconds.with_label_values(&[name, &self.template]),
         });
         metrics.seconds.observe(took.as_secs_f64());
         if status == StatusCode::OK {
             metrics.ok.inc();
         } else {
             self.requests
-                .with_label_values(&[name, self.template, status.as_str()])
+                .with_label_values(&[name, &self.template, status.as_str()])
                 .inc();
         }
     }

@@ -11,6 +11,7 @@ use portolan_access::{
 
 use crate::ApiError;
 use crate::connection::Connection;
+use crate::openapi::Argument;
 
 /// The client of a request. The guard of the route puts it into the request's extensions.
 #[derive(Clone)]
@@ -50,6 +51,8 @@ impl Client {
         Ok(self.identity.may(scope, verb, target)?)
     }
 }
+
+impl Argument for Client {}
 
 impl<S: Sync> FromRequestParts<S> for Client {
     type Rejection = ApiError;

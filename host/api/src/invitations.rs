@@ -11,6 +11,7 @@ use axum::extract::{Request, State};
 use http::StatusCode;
 use portolan_access::AuditEntry;
 use portolan_consensus::{Admission, Application, JOIN_PATH, TLS_REQUIRED, Welcoming};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::connection::Connection;
@@ -22,7 +23,7 @@ const BODY_LIMIT: usize = 64 << 10;
 /// An invitation that is forgotten must not stay open for ever.
 const LONGEST: Duration = Duration::from_secs(7 * 24 * 3_600);
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Invite {
     /// Whether the new member stays a learner.
@@ -32,7 +33,7 @@ pub(crate) struct Invite {
     valid_ms: u64,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Invited {
     invitation: String,
 }

@@ -7,12 +7,14 @@ use axum::extract::{FromRequest, Request};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use portolan_consensus::Objects;
+use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use crate::ApiError;
 pub(crate) use crate::answer::{answer, exact, raw};
 use crate::identity::Client;
+use crate::openapi::{Argument, Operation, Reply};
 use crate::upload::{Received, receive};
 
 /// The largest body of a native route.
@@ -34,6 +36,18 @@ impl<S: Sync, T: DeserializeOwned> FromRequest<S> for Json<T> {
 impl<T: Serialize> IntoResponse for Json<T> {
     fn into_response(self) -> Response {
         answer(StatusCode::OK, &self.0)
+    }
+}
+
+impl<T: JsonSchema> Argument for Json<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.takes::<T>();
+    }
+}
+
+impl<T: JsonSchema> Reply for Json<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.answers::<T>(200);
     }
 }
 

@@ -4,22 +4,23 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
-use axum::response::Response;
-use http::StatusCode;
 use portolan_consensus::MemberId;
 use portolan_keyring::KeyStatus;
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::json::{self, Json};
+use crate::replies::Accepted;
 use crate::{ApiError, ApiState};
 
 /// Larger than any list of members.
 const BODY_LIMIT: usize = 64 << 10;
 
 /// What a request may say about a rotation.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-struct Wish {
+#[schemars(rename = "Rotation")]
+pub(crate) struct Wish {
     /// The members that it does not wait for.
     without: BTreeSet<MemberId>,
 }
@@ -33,7 +34,7 @@ pub(crate) async fn show(State(state): State<Arc<ApiState>>) -> Result<Json<KeyS
 pub(crate) async fn rotate(
     State(state): State<Arc<ApiState>>,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> Result<Accepted<KeyStatus>, ApiError> {
     let body = json::read(request, BODY_LIMIT).await?;
     let wish: Wish = match body.is_empty() {
         true => Wish::default(),
@@ -41,5 +42,5 @@ pub(crate) async fn rotate(
     };
     state.keyring.rotate(&wish.without).await?;
     let status = state.keyring.status().await?;
-    Ok(json::answer(StatusCode::ACCEPTED, &status))
+    Ok(Accepted(status))
 }

@@ -1,341 +1,185 @@
-//! The KV contract's data calls: `/write`, `/read`, `/read-all`. They only access [`Space::User`].
+//! The users' keys: `/api/v1/kv`. One key travels as it is, and several travel in JSON.
 
-use std::borrow::Cow;
-use std::convert::Infallible;
-use std::io::Write as _;
+mod item;
+pub(crate) mod leases;
+pub(crate) mod txn;
+pub(crate) mod watch;
+
 use std::sync::Arc;
 
-use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
-use futures_util::stream;
-use http::{HeaderName, StatusCode, Uri};
-use portolan_access::{Scope, Target, Verb, decide};
-use portolan_consensus::{Consistency, Key, Limits, Record, Scan, Space, Txn};
+use http::{StatusCode, header};
+use portolan_access::{Scope, Target, Verb};
+use portolan_consensus::{Consistency, Key, Revision};
+use portolan_kv::{Comparison, Expectation, LeaseId, Listing, Step, Transaction};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::error::header_safe;
+use self::item::Item;
 use crate::identity::Client;
-use crate::{ApiError, ApiState, json};
+use crate::json::{self, Json};
+use crate::openapi::Operation;
+use crate::params::{Expected, Freshness, Names, Params, set_etag};
+use crate::replies::Document;
+use crate::{ApiError, ApiState, sse};
 
-/// The header with the reason for an `"Err"` of `/write`.
-const REASON: HeaderName = HeaderName::from_static("portolan-error");
+type Shared = State<Arc<ApiState>>;
 
-/// The most bytes that JSON needs for one byte of text: `\u0001`.
-const ESCAPED: usize = 6;
+const TEXT: &str = "text/plain; charset=utf-8";
+const BINARY: &str = "application/octet-stream";
+const USUAL_PAGE: usize = 1_000;
+const LARGEST_PAGE: usize = 10_000;
 
-/// The size of one piece of `/read-all`, in bytes.
-const CHUNK: usize = 64 << 10;
-
-const WRITE_EXAMPLE: &str =
-    r#"{"Put":{"key":"<text>","value":"<text>"}} or {"Del":{"key":"<text>"}}"#;
-const READ_EXAMPLE: &str = r#"the key as a JSON string: "<text>""#;
-
-#[derive(Deserialize)]
-enum Write<'a> {
-    #[serde(borrow)]
-    Put(Put<'a>),
-    #[serde(borrow)]
-    Del(Del<'a>),
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Wanted {
+    /// Only keys that begin with this.
+    prefix: String,
+    /// Only this key and later ones: the `next` of the page before.
+    start: String,
+    /// The most keys; 1,000 if it is left out. A page also ends after 4 MiB.
+    #[schemars(range(min = 1, max = LARGEST_PAGE))]
+    limit: Option<usize>,
+    /// Leaves the values out.
+    #[serde(deserialize_with = "sse::flag")]
+    keys_only: bool,
+    /// The `revision` of the first page. Its member keeps it for a minute after each page.
+    revision: Option<Revision>,
+    /// `stale` reads what this member has, also without a leader.
+    consistency: Consistency,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Put<'a> {
-    #[serde(borrow)]
-    key: Cow<'a, str>,
-    #[serde(borrow)]
-    value: Cow<'a, str>,
+/// Keys in order, as of one revision.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Page {
+    revision: Revision,
+    items: Vec<Item>,
+    /// The `start` of the next page; null on the last one.
+    next: Option<Key>,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Del<'a> {
-    #[serde(borrow)]
-    key: Cow<'a, str>,
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Leased {
+    /// The lease with which the key ends.
+    lease: Option<LeaseId>,
 }
 
-/// A JSON string, borrowed from the body unless it is escaped (a plain `Cow` is always owned).
-#[derive(Deserialize)]
-#[serde(transparent)]
-struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
-
-/// `POST /write`
-pub(crate) async fn write(
-    State(state): State<Arc<ApiState>>,
-    request: Request,
-) -> Result<Response, WriteError> {
-    let client = Client::of(request.extensions())?;
-    let body = json::read(request, largest_write(&state.limits)).await?;
-    let write: Write<'_> = json::parse(&body, WRITE_EXAMPLE)?;
-    let (Write::Put(Put { key, .. }) | Write::Del(Del { key })) = &write;
-    client.may(Scope::Keys, Verb::Write, Target::One(key))?;
-    let txn = match write {
-        // The value is copied: a slice of the body would keep the connection's whole read buffer
-        // alive for as long as the store holds the value.
-        Write::Put(Put { key, value }) => {
-            Txn::new().put(Space::User, &*key, Bytes::copy_from_slice(value.as_bytes()))
-        }
-        Write::Del(Del { key }) => Txn::new().delete(Space::User, &*key),
-    };
-    state.member.txn(txn).await?;
-    Ok(json::raw(StatusCode::OK, r#""OK""#))
+/// A change that a majority has on disk.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Written {
+    revision: Revision,
 }
 
-/// `POST /read`
-pub(crate) async fn read(
-    State(state): State<Arc<ApiState>>,
-    request: Request,
-) -> Result<Response, ReadError> {
-    let consistency = consistency(request.uri())?;
-    let client = Client::of(request.extensions())?;
-    let body = json::read(request, largest_key(&state.limits)).await?;
-    let Text(key) = json::parse(&body, READ_EXAMPLE)?;
-    client.may(Scope::Keys, Verb::Read, Target::One(&key))?;
-    let record = state.member.get(Space::User, &key, consistency).await?;
-    let value = record.as_ref().map_or_else(Cow::default, text);
-    let mut answer = Vec::with_capacity(value.len() + 16);
-    answer.extend_from_slice(br#"{"OK":"#);
-    write_text(&mut answer, &value);
-    answer.push(b'}');
-    Ok(json::raw(StatusCode::OK, answer))
-}
-
-/// `GET /read-all`: all keys at one revision, in order; or those of them that the client may read.
-///
-/// The records share their bytes with the store; their JSON is written piece by piece as the client reads it,
-/// so a large space is never in memory twice.
-pub(crate) async fn read_all(
-    State(state): State<Arc<ApiState>>,
+/// `GET /api/v1/kv`
+pub(crate) async fn list(
+    State(state): Shared,
     client: Client,
-    uri: Uri,
-) -> Result<Response, ReadError> {
-    let consistency = consistency(&uri)?;
-    let mut page = state
-        .member
-        .scan(Space::User, Scan::default(), consistency)
-        .await?;
-    let role = client.identity.role();
-    if decide(role, Scope::Keys, Verb::Read, Target::All).is_err() {
-        page.items
-            .retain(|(key, _)| decide(role, Scope::Keys, Verb::Read, Target::One(key)).is_ok());
+    Params(wanted): Params<Wanted>,
+) -> Result<Json<Page>, ApiError> {
+    client.may(Scope::Keys, Verb::Read, Target::Prefix(&wanted.prefix))?;
+    let limit = wanted.limit.unwrap_or(USUAL_PAGE);
+    if !(1..=LARGEST_PAGE).contains(&limit) {
+        let text = format!("a page has from 1 to {LARGEST_PAGE} keys, not {limit}");
+        return Err(ApiError::invalid(text).at("limit"));
     }
-    let pieces = Pieces {
-        items: page.items.into_iter(),
-        at: Place::Start,
+    let listing = Listing {
+        prefix: &wanted.prefix,
+        start: &wanted.start,
+        limit,
+        keys_only: wanted.keys_only,
+        revision: wanted.revision,
+        consistency: wanted.consistency,
     };
-    let body = Body::from_stream(stream::iter(pieces.map(Ok::<_, Infallible>)));
-    Ok(json::raw(StatusCode::OK, body))
+    let page = state.kv.list(listing).await?;
+    let items = page.items.into_iter();
+    Ok(Json(Page {
+        revision: page.revision,
+        items: items.map(|it| Item::new(it, !wanted.keys_only)).collect(),
+        next: page.next,
+    }))
 }
 
-/// The JSON of `/read-all`, in pieces of about [`CHUNK`].
-struct Pieces {
-    items: std::vec::IntoIter<(Key, Record)>,
-    at: Place,
+/// `GET /api/v1/kv/{key}`: the value itself.
+pub(crate) async fn get(
+    State(state): Shared,
+    client: Client,
+    Names(key): Names<Key>,
+    Params(Freshness { consistency }): Params<Freshness>,
+) -> Result<Response, ApiError> {
+    client.may(Scope::Keys, Verb::Read, Target::One(&key))?;
+    let item = state.kv.get(&key, consistency).await?;
+    let item = item.ok_or_else(|| ApiError::not_found(format!("there is no key {key:?}")))?;
+    let media_type = str::from_utf8(&item.value).map_or(BINARY, |_| TEXT);
+    // A browser must never run a value as a page or a script of the console's origin.
+    let headers = [
+        (header::CONTENT_TYPE, media_type),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ];
+    let mut response = (headers, item.value).into_response();
+    set_etag(response.headers_mut(), item.revision);
+    Ok(response)
 }
 
-enum Place {
-    Start,
-    Middle,
-    End,
+pub(crate) fn describe_get(operation: &mut Operation<'_>) {
+    operation.answers_with("text/plain");
+    operation.answers_with(BINARY);
+    operation.tags_its_answer();
 }
 
-impl Iterator for Pieces {
-    type Item = Bytes;
-
-    fn next(&mut self) -> Option<Bytes> {
-        let (mut piece, mut separator) = match self.at {
-            Place::Start => (br#"{"OK":["#.to_vec(), ""),
-            Place::Middle => (Vec::with_capacity(CHUNK), ","),
-            Place::End => return None,
-        };
-        self.at = Place::Middle;
-        while piece.len() < CHUNK {
-            let Some((key, record)) = self.items.next() else {
-                piece.extend_from_slice(b"]}");
-                self.at = Place::End;
-                break;
-            };
-            piece.extend_from_slice(separator.as_bytes());
-            separator = ",";
-            piece.extend_from_slice(br#"{"k":"#);
-            write_text(&mut piece, &key);
-            piece.extend_from_slice(br#","v":"#);
-            write_text(&mut piece, &text(&record));
-            piece.push(b'}');
-        }
-        Some(piece.into())
-    }
+/// `PUT /api/v1/kv/{key}`: the body is the value, whatever its type.
+pub(crate) async fn put(
+    State(state): Shared,
+    client: Client,
+    Names(key): Names<Key>,
+    Params(Leased { lease }): Params<Leased>,
+    Expected(expected): Expected,
+    request: Request,
+) -> Result<Document<Written>, ApiError> {
+    client.may(Scope::Keys, Verb::Write, Target::One(&key))?;
+    let body = json::read(request, state.limits.max_value_bytes).await?;
+    // A slice of the body would keep the connection's whole read buffer alive.
+    let step = Step::Put(key.clone(), Bytes::copy_from_slice(&body), lease);
+    let revision = change(&state, &key, expected, step).await?;
+    Ok(Document(Written { revision }, revision))
 }
 
-/// A record's value, which is text: only `/write` writes to the user's space, and it only takes text.
-fn text(record: &Record) -> Cow<'_, str> {
-    // For valid text, the strict check is the faster one.
-    match str::from_utf8(&record.value) {
-        Ok(text) => text.into(),
-        Err(_) => String::from_utf8_lossy(&record.value),
-    }
+/// `DELETE /api/v1/kv/{key}`: also succeeds if there is no such key.
+pub(crate) async fn delete(
+    State(state): Shared,
+    client: Client,
+    Names(key): Names<Key>,
+    Expected(expected): Expected,
+) -> Result<Json<Written>, ApiError> {
+    client.may(Scope::Keys, Verb::Write, Target::One(&key))?;
+    let revision = change(&state, &key, expected, Step::Delete(key.clone())).await?;
+    Ok(Json(Written { revision }))
 }
 
-/// Appends a JSON string.
-fn write_text(out: &mut Vec<u8>, text: &str) {
-    if serde_json::to_writer(&mut *out, text).is_err() {
-        // Writing into memory does not fail. If it ever did, the answer would still be JSON.
-        let _ = out.write_all(br#""""#);
-    }
-}
-
-fn largest_write(limits: &Limits) -> usize {
-    ESCAPED * (limits.max_key_bytes + limits.max_value_bytes) + 1024
-}
-
-fn largest_key(limits: &Limits) -> usize {
-    ESCAPED * limits.max_key_bytes + 1024
-}
-
-/// The consistency that the query asks for: `?consistency=stale`, otherwise linearizable.
-fn consistency(uri: &Uri) -> Result<Consistency, ApiError> {
-    let asked = uri.query().and_then(|query| {
-        query
-            .split('&')
-            .find_map(|pair| pair.strip_prefix("consistency="))
-    });
-    match asked {
-        None | Some("linearizable") => Ok(Consistency::Linearizable),
-        Some("stale") => Ok(Consistency::Stale),
-        Some(other) => Err(ApiError::new(
-            StatusCode::BAD_REQUEST,
-            "unknown_consistency",
-            format!("consistency is \"linearizable\" or \"stale\", not {other:?}"),
-        )
-        .at("query")),
-    }
-}
-
-/// A failed `/write`: the JSON string `"Err"`, with the reason in a header.
-pub(crate) struct WriteError(ApiError);
-
-impl<E: Into<ApiError>> From<E> for WriteError {
-    fn from(error: E) -> Self {
-        Self(error.into())
-    }
-}
-
-impl IntoResponse for WriteError {
-    fn into_response(self) -> Response {
-        let mut response = self.0.respond_with("Err");
-        response
-            .headers_mut()
-            .insert(REASON, header_safe(&self.0.sentence()));
-        response
-    }
-}
-
-/// A failed `/read` or `/read-all`: `{"err":"<reason>"}`.
-pub(crate) struct ReadError(ApiError);
-
-impl<E: Into<ApiError>> From<E> for ReadError {
-    fn from(error: E) -> Self {
-        Self(error.into())
-    }
-}
-
-impl IntoResponse for ReadError {
-    fn into_response(self) -> Response {
-        #[derive(Serialize)]
-        struct Answer<'a> {
-            err: Cow<'a, str>,
-        }
-        self.0.respond_with(&Answer {
-            err: self.0.sentence(),
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use portolan_consensus::Revision;
-
-    use super::*;
-
-    fn pieces(items: Vec<(Key, Record)>) -> Vec<Bytes> {
-        Pieces {
-            items: items.into_iter(),
-            at: Place::Start,
-        }
-        .collect()
-    }
-
-    fn item(key: &str, value: &str) -> (Key, Record) {
-        let revision = Revision(1);
-        let value = Bytes::copy_from_slice(value.as_bytes());
-        (
-            key.into(),
-            Record {
-                value,
-                created: revision,
-                modified: revision,
-            },
-        )
-    }
-
-    #[test]
-    fn read_all_is_one_document_however_many_pieces() {
-        assert_eq!(pieces(vec![]).concat(), br#"{"OK":[]}"#);
-        assert_eq!(
-            pieces(vec![item("a", "1"), item("b\"", "é\n")]).concat(),
-            r#"{"OK":[{"k":"a","v":"1"},{"k":"b\"","v":"é\n"}]}"#.as_bytes()
-        );
-
-        let many: Vec<_> = (0..5000)
-            .map(|n| item(&format!("{n:04}"), &"v".repeat(100)))
-            .collect();
-        let pieces = pieces(many);
-        assert!(pieces.len() > 5, "{} pieces", pieces.len());
-        assert!(pieces.iter().all(|piece| piece.len() < CHUNK + 1024));
-        let document: serde_json::Value = serde_json::from_slice(&pieces.concat()).unwrap();
-        let read = document["OK"].as_array().unwrap();
-        assert_eq!(read.len(), 5000);
-        assert_eq!(read[4999]["k"], "4999");
-    }
-
-    #[test]
-    fn a_last_item_that_fills_its_piece_still_closes_the_document() {
-        let pieces = pieces(vec![item("a", &"v".repeat(CHUNK))]);
-        assert_eq!(pieces.len(), 2);
-        assert!(serde_json::from_slice::<serde_json::Value>(&pieces.concat()).is_ok());
-    }
-
-    #[test]
-    fn plain_text_is_borrowed_from_the_body() {
-        let body = br#"{"Put":{"key":"k","value":"plain"}}"#;
-        let Ok(Write::Put(put)) = json::parse(body, WRITE_EXAMPLE) else {
-            panic!("not a put")
-        };
-        assert!(matches!(put.value, Cow::Borrowed("plain")));
-        let Ok(Text(key)) = json::parse(br#""k""#, READ_EXAMPLE) else {
-            panic!("not a text")
-        };
-        assert!(matches!(key, Cow::Borrowed("k")));
-        let Ok(Text(key)) = json::parse(br#""\u006b""#, READ_EXAMPLE) else {
-            panic!("not a text")
-        };
-        assert_eq!(key, "k");
-    }
-
-    #[test]
-    fn only_the_two_words_are_a_consistency() {
-        let of = |query: &str| consistency(&format!("/read{query}").parse().unwrap());
-        assert_eq!(of("").unwrap(), Consistency::Linearizable);
-        assert_eq!(
-            of("?consistency=linearizable").unwrap(),
-            Consistency::Linearizable
-        );
-        assert_eq!(of("?a=b&consistency=stale").unwrap(), Consistency::Stale);
-        assert_eq!(
-            of("?consistency=eventual").unwrap_err().status,
-            StatusCode::BAD_REQUEST
-        );
-    }
+async fn change(
+    state: &ApiState,
+    key: &Key,
+    expected: Option<Revision>,
+    step: Step,
+) -> Result<Revision, ApiError> {
+    let compare = expected.map(|it| Comparison(key.clone(), Expectation::Revision(it)));
+    let transaction = Transaction {
+        compare: compare.into_iter().collect(),
+        then: vec![step],
+        otherwise: vec![Step::Get(key.clone())],
+    };
+    let outcome = state.kv.transact(&transaction).await?;
+    let found = match &outcome.items[..] {
+        _ if outcome.succeeded => return Ok(outcome.revision),
+        [Some(item)] => format!("exists, with revision {}", item.revision),
+        _ => "does not exist".to_owned(),
+    };
+    let text = format!("the key {key:?} {found}; nothing was changed");
+    Err(ApiError::new(
+        StatusCode::PRECONDITION_FAILED,
+        "changed_meanwhile",
+        text,
+    ))
 }

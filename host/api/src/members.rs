@@ -3,18 +3,20 @@
 use std::sync::Arc;
 
 use axum::extract::State;
-use http::StatusCode;
+use axum::response::NoContent;
 use portolan_consensus::{Error as StoreError, Member, MemberId, MembershipChange, StandbyCode};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::json::Json;
 use crate::params::Names;
+use crate::replies::Created;
 use crate::trouble::group::{MemberRole, Row};
 use crate::{ApiError, ApiState, check_address, status};
 
 type Shared = State<Arc<ApiState>>;
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Members {
     /// None while no leader is known.
     leader: Option<MemberId>,
@@ -24,19 +26,20 @@ pub(crate) struct Members {
 }
 
 /// A member after a change.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ChangedMember")]
 pub(crate) struct Changed {
     id: MemberId,
     address: String,
     role: MemberRole,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Leader {
     leader: MemberId,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewMember {
     id: MemberId,
@@ -47,7 +50,7 @@ pub(crate) struct NewMember {
     code: Option<String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewAddress {
     address: String,
@@ -67,11 +70,11 @@ pub(crate) async fn list(State(state): Shared) -> Json<Members> {
 pub(crate) async fn add(
     State(state): Shared,
     Json(NewMember { id, address, code }): Json<NewMember>,
-) -> Result<(StatusCode, Json<Changed>), ApiError> {
+) -> Result<Created<Changed>, ApiError> {
     check(&address)?;
     let change = add_standby(&state.member, id, address, code, "code").await?;
     let added = changed(&state.member, id, Ok(change))?;
-    Ok((StatusCode::CREATED, added))
+    Ok(Created(added.0))
 }
 
 /// Adds a standby as a learner. One that is reached over TLS needs its code, which is `at` this place in the
@@ -95,10 +98,10 @@ pub(crate) async fn add_standby(
 pub(crate) async fn remove(
     State(state): Shared,
     Names(id): Names<MemberId>,
-) -> Result<StatusCode, ApiError> {
+) -> Result<NoContent, ApiError> {
     let removed = state.member.remove_member(id).await;
     removed.map_err(|error| refused(&state.member, error))?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(NoContent)
 }
 
 /// `POST /api/v1/members/{id}/promote`: makes a learner a voter.

@@ -10,8 +10,10 @@ use portolan_consensus::{Member, MetricsView};
 use prometheus::{IntGauge, Opts, Registry, TextEncoder};
 use serde::Serialize;
 use serde::de::IgnoredAny;
+use serde_json::json;
 
 use crate::accept::Accept;
+use crate::openapi::Operation;
 use crate::{ApiError, ApiState, json};
 
 const JSON: &str = "application/json";
@@ -80,6 +82,16 @@ fn raft_json(member: &Member) -> Response {
         replication: view.replication(),
     };
     json::exact(StatusCode::OK, &answer)
+}
+
+pub(crate) fn describe_raft(operation: &mut Operation<'_>) {
+    let schema = operation.schemas.answer::<MetricsView>();
+    let copy = json!({"type": ["object", "null"], "description": "The same as in `Ok`."});
+    operation.response(200)["content"][JSON]["schema"] = json!({
+        "type": "object",
+        "required": ["Ok", "heartbeat", "replication"],
+        "properties": {"Ok": schema, "heartbeat": copy, "replication": copy},
+    });
 }
 
 fn prometheus_text(registry: &Registry) -> Result<Response, ApiError> {

@@ -13,12 +13,13 @@ use axum::response::Response;
 use futures_util::FutureExt;
 use http::StatusCode;
 use tower::{Layer, Service};
+use tracing::{Instrument as _, Span};
 
 use crate::ApiError;
 use crate::form::Form;
 use crate::guard::{Entered, Guard};
 use crate::held::hold;
-use crate::http_metrics::RouteMetrics;
+use crate::http_metrics::{HttpMetrics, RouteMetrics};
 
 /// The time limit of a handler: a last resort, so that no client waits for ever. It is longer than any wait
 /// within a handler (a change of the membership: 60 s).
@@ -29,18 +30,41 @@ const HANDLER_TIME: Duration = Duration::from_secs(90);
 pub(crate) struct Middleware(Arc<Route>);
 
 struct Route {
+    template: String,
     guard: Guard,
     form: Form,
     metrics: RouteMetrics,
 }
 
 impl Middleware {
-    pub(crate) fn new(guard: Guard, form: Form, metrics: RouteMetrics) -> Self {
+    pub(crate) fn new(template: &str, guard: Guard, metrics: &HttpMetrics) -> Self {
         Self(Arc::new(Route {
+            template: template.to_owned(),
             guard,
-            form,
-            metrics,
+            form: Form::of(template),
+            metrics: metrics.route(template),
         }))
+    }
+}
+
+impl Route {
+    /// The span of a request that was let in. Probes and scrapes would only fill the collector.
+    fn span(&self, request: &Request) -> Span {
+        if !self.guard.is_traced() {
+            return Span::none();
+        }
+        let span = portolan_trace::root!(
+            "request",
+            otel.name = format!("{} {}", request.method(), self.template),
+            otel.kind = "server",
+            http.request.method = request.method().as_str(),
+            http.route = self.template,
+            http.response.status_code = tracing::field::Empty,
+        );
+        if let Some(traceparent) = request.headers().get("traceparent") {
+            portolan_trace::continue_from(&span, traceparent.as_bytes());
+        }
+        span
     }
 }
 
@@ -79,6 +103,9 @@ where
         let route = Arc::clone(&self.middleware.0);
         let method = request.method().clone();
         let entered = route.guard.admit(&mut request);
+        let span = entered
+            .as_ref()
+            .map_or(Span::none(), |_| route.span(&request));
         let running = entered.map(|entered| (entered, self.inner.call(request)));
         Box::pin(async move {
             let (answer, record) = match running {
@@ -88,7 +115,7 @@ where
                         identity,
                         record,
                     } = entered;
-                    let answer = contained(handler).await;
+                    let answer = contained(handler).instrument(span.clone()).await;
                     let route = Arc::clone(&route);
                     let is_admitted = move || route.guard.still_admits(&identity);
                     let held = answer.and_then(|answer| hold(answer, permit, is_admitted));
@@ -103,6 +130,10 @@ where
             route.guard.close(record, &response);
             let (status, took) = (response.status(), began.elapsed());
             route.metrics.record(&method, status, took);
+            span.record("http.response.status_code", i64::from(status.as_u16()));
+            if status.is_server_error() {
+                portolan_trace::fail(&span);
+            }
             Ok(response)
         })
     }

@@ -4,13 +4,15 @@
 use axum::extract::{FromRequestParts, Path, Query};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
-use portolan_consensus::Revision;
+use portolan_consensus::{Consistency, Revision};
+use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 
 use crate::ApiError;
+use crate::openapi::{Argument, Operation};
 
 /// `?force=true` does what is otherwise refused because something depends on it.
-#[derive(Default, serde::Deserialize)]
+#[derive(Default, serde::Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Force {
     pub(crate) force: bool,
@@ -87,6 +89,41 @@ pub(crate) fn set_etag(headers: &mut HeaderMap, revision: Revision) {
 
 fn bad_request(place: &'static str, message: String) -> ApiError {
     ApiError::new(StatusCode::BAD_REQUEST, "bad_request", message).at(place)
+}
+
+impl<T: JsonSchema> Argument for Names<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.path::<T>();
+    }
+}
+
+impl<T: JsonSchema> Argument for Params<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.query::<T>();
+    }
+}
+
+impl Argument for Expected {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.fails(&[412]);
+        operation.header(
+            "If-Match",
+            r#"^"[0-9]+"$"#,
+            "Only if it still has this `ETag`.",
+        );
+        operation.header(
+            "If-None-Match",
+            r"^\*$",
+            "Only if it does not exist. Not together with `If-Match`.",
+        );
+    }
+}
+
+/// `?consistency=stale` reads what this member has, also without a leader.
+#[derive(Default, serde::Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Freshness {
+    pub(crate) consistency: Consistency,
 }
 
 #[cfg(test)]

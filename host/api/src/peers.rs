@@ -14,6 +14,7 @@ use hyper_util::rt::TokioIo;
 use portolan_consensus::{PEER_PROTOCOL, TLS_REQUIRED};
 
 use crate::connection::Connection;
+use crate::openapi::Operation;
 use crate::{ApiError, ApiState};
 
 /// Answers 101 and hands the connection to the member, which serves it until either side ends it.
@@ -68,4 +69,9 @@ fn switching_to_peer(mut response: Response) -> Response {
     headers.insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
     headers.insert(header::UPGRADE, HeaderValue::from_static(PEER_PROTOCOL));
     response
+}
+
+pub(crate) fn describe(operation: &mut Operation<'_>) {
+    operation.response(101);
+    operation.fails(&[426]);
 }

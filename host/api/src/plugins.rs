@@ -4,18 +4,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
-use axum::response::Response;
+use axum::response::{IntoResponse, NoContent, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::join_all;
 use http::{HeaderMap, HeaderName, StatusCode};
 use portolan_plugins::{Accepted, Digest, Held, Log};
 use portolan_sandbox::{Package, PluginState, PluginStatus};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::guard::Note;
 use crate::identity::Client;
 use crate::json::{self, Json};
+use crate::openapi::{Operation, Reply};
 use crate::params::{Force, Names, Params};
 use crate::status::ask_others;
 use crate::trouble::group::Reports;
@@ -27,13 +29,15 @@ type Shared = State<Arc<ApiState>>;
 /// The header with the signature file of an uploaded component, in base64.
 const SIGNATURE: HeaderName = HeaderName::from_static("portolan-signature");
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Plugins")]
 pub(crate) struct List {
     plugins: Vec<View>,
 }
 
 /// A plugin on the answering member, or a file in its directory.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Plugin")]
 pub(crate) struct View {
     #[serde(flatten)]
     status: PluginStatus,
@@ -48,7 +52,7 @@ pub(crate) struct View {
     elsewhere: Vec<Elsewhere>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 struct Acceptance {
     by: String,
     at_ms: u64,
@@ -56,14 +60,14 @@ struct Acceptance {
 }
 
 /// `?after=` is the `next` of an earlier answer.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct After {
     after: String,
 }
 
 /// `?digest=` is a digest or its beginning; without it, there must be only one held version.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Choice {
     digest: String,
@@ -139,7 +143,7 @@ pub(crate) async fn install(
     Names(name): Names,
     Params(Force { force }): Params<Force>,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> Result<Trusted, ApiError> {
     state.plugins.check_mode()?;
     let signature = signature(request.headers())?;
     let received = json::read(request, state.plugins.component_bytes()).await?;
@@ -151,7 +155,13 @@ pub(crate) async fn install(
     drop(received);
     let by = client.identity.name();
     let accepted = state.plugins.install(&name, package, by, force).await?;
-    Ok(answer(&accepted))
+    Ok(Trusted(accepted))
+}
+
+pub(crate) fn describe_install(operation: &mut Operation<'_>) {
+    operation.takes_bytes(true);
+    let text = "The signature file of the component, in base64.";
+    operation.header("portolan-signature", "^[A-Za-z0-9+/=]+$", text);
 }
 
 fn signature(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
@@ -170,7 +180,7 @@ pub(crate) async fn accept(
     client: Client,
     Names(name): Names,
     Params(Choice { digest, force }): Params<Choice>,
-) -> Result<Response, ApiError> {
+) -> Result<Trusted, ApiError> {
     state.plugins.check_mode()?;
     let digest = match digest.parse::<Digest>() {
         Ok(digest) => digest,
@@ -178,7 +188,7 @@ pub(crate) async fn accept(
     };
     let by = client.identity.name();
     let accepted = state.plugins.accept(&name, digest, by, force).await?;
-    Ok(answer(&accepted))
+    Ok(Trusted(accepted))
 }
 
 /// `POST /api/v1/plugins/{name}/rollback`: back to the version before.
@@ -187,27 +197,39 @@ pub(crate) async fn roll_back(
     client: Client,
     Names(name): Names,
     Params(Force { force }): Params<Force>,
-) -> Result<Response, ApiError> {
+) -> Result<Trusted, ApiError> {
     let by = client.identity.name();
     let accepted = state.plugins.roll_back(&name, by, force).await?;
-    Ok(answer(&accepted))
+    Ok(Trusted(accepted))
 }
 
 /// `DELETE /api/v1/plugins/{name}`
 pub(crate) async fn remove(
     State(state): Shared,
     Names(name): Names,
-) -> Result<StatusCode, ApiError> {
+) -> Result<NoContent, ApiError> {
     state.plugins.remove(&name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(NoContent)
 }
 
-fn answer(accepted: &Accepted) -> Response {
-    let mut response = json::answer(StatusCode::OK, accepted);
-    let digest = accepted.digest.to_string();
-    let note = Note(format!("version {} ({})", accepted.version, short(&digest)));
-    response.extensions_mut().insert(note);
-    response
+/// The version that runs from now on. The audit notes which it is.
+pub(crate) struct Trusted(Accepted);
+
+impl Reply for Trusted {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.answers::<Accepted>(200);
+    }
+}
+
+impl IntoResponse for Trusted {
+    fn into_response(self) -> Response {
+        let accepted = &self.0;
+        let mut response = json::answer(StatusCode::OK, accepted);
+        let digest = accepted.digest.to_string();
+        let note = Note(format!("version {} ({})", accepted.version, short(&digest)));
+        response.extensions_mut().insert(note);
+        response
+    }
 }
 
 /// The digests of the versions of a plugin that are held on any member.

@@ -5,25 +5,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::State;
-use axum::response::Response;
 use portolan_consensus::{Error as StoreError, MemberId};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::json::Json;
 use crate::members::no_such_member;
-use crate::shards::data;
+use crate::shards::{Data, data};
 use crate::{ApiError, ApiState, check_address};
 
-#[derive(Serialize)]
-struct Peers {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Peers {
     /// None while no leader is known.
     leader: Option<MemberId>,
     /// Each member's address.
     peers: BTreeMap<MemberId, String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "PeerChange")]
 pub(crate) struct Change {
     id: MemberId,
     operation: Operation,
@@ -32,7 +33,7 @@ pub(crate) struct Change {
     peer: String,
 }
 
-#[derive(Clone, Copy, Deserialize)]
+#[derive(Clone, Copy, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum Operation {
     Add,
@@ -40,7 +41,7 @@ enum Operation {
 }
 
 /// `GET /api/v1/raft/peers`
-pub(crate) async fn list(State(state): State<Arc<ApiState>>) -> Response {
+pub(crate) async fn list(State(state): State<Arc<ApiState>>) -> Data<Peers> {
     data(Peers {
         leader: state.member.leadership().borrow().leader,
         peers: state.member.addresses(),
@@ -51,7 +52,7 @@ pub(crate) async fn list(State(state): State<Arc<ApiState>>) -> Response {
 pub(crate) async fn change(
     State(state): State<Arc<ApiState>>,
     Json(change): Json<Change>,
-) -> Result<Response, ApiError> {
+) -> Result<Data, ApiError> {
     let member = &state.member;
     match change.operation {
         Operation::Add => {

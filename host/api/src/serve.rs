@@ -88,7 +88,9 @@ impl StartupGate {
         let (request, _answered) = Upload::of(request);
         match self.0.router.get() {
             Some(router) => router.clone().call(request).await,
-            None if request.uri().path() == "/healthz" => Ok(health::healthz().await),
+            None if request.uri().path() == "/healthz" => {
+                Ok(health::healthz().await.into_response())
+            }
             None => Ok(Form::of(request.uri().path()).tell(ApiError::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "starting",

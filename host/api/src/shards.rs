@@ -8,20 +8,20 @@ mod members;
 mod migrations;
 mod plans;
 mod settings;
+mod wrapped;
 
 use axum::extract::State;
-use axum::response::Response;
 use http::StatusCode;
 
 pub(crate) use clusters::{
     cluster, clusters, create_cluster, create_namespace, delete_cluster, delete_namespace,
     import_cluster, namespaces, sync,
 };
-pub(crate) use envelope::data;
+pub(crate) use envelope::{Data, data};
 pub(crate) use events::events;
 pub(crate) use members::{
-    change_node, create_node, create_shard, delete_node, delete_shard, failover, nodes, shard,
-    shards,
+    FailoverBody, change_node, create_node, create_shard, delete_node, delete_shard, failover,
+    nodes, shard, shards,
 };
 pub(crate) use migrations::{change_migration, migrate, migrations};
 pub(crate) use plans::{
@@ -33,7 +33,7 @@ use self::envelope::Shared;
 use crate::ApiError;
 
 /// `GET /api/v1/controller/leader`: the leader's address.
-pub(crate) async fn leader(State(state): Shared) -> Result<Response, ApiError> {
+pub(crate) async fn leader(State(state): Shared) -> Result<Data<String>, ApiError> {
     match state.member.leader_address() {
         Some(address) => Ok(data(address)),
         None => Err(ApiError::new(

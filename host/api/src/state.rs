@@ -6,6 +6,7 @@ use portolan_access::Access;
 use portolan_backup::Backups;
 use portolan_consensus::{Limits, Member};
 use portolan_keyring::Keyring;
+use portolan_kv::Kv;
 use portolan_plugins::PluginTrust;
 use portolan_shards::Shards;
 use portolan_steering::Steering;
@@ -20,6 +21,8 @@ pub struct ApiState {
     pub member: Member,
     /// Who may do what.
     pub access: Arc<Access>,
+    /// The users' keys.
+    pub kv: Arc<Kv>,
     /// Sharded clusters.
     pub shards: Arc<Shards>,
     /// DNS steering.

@@ -13,6 +13,7 @@ use portolan_consensus::{Member, MemberId, WorkerView, now_ms};
 use portolan_nameserver::served_zones;
 use portolan_shards::{ClusterStatus, ClusterView};
 use portolan_steering::{Overview, SiteView, SteeringEvent, ZoneStatus};
+use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::time::timeout;
 
@@ -32,7 +33,7 @@ const PART_WITHIN: Duration = Duration::from_secs(3);
 const LAST_EVENTS: usize = 8;
 
 /// The state of the whole system, as the answering member sees it.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Status {
     /// Whether nothing is in trouble. Notices, which only ask for a decision, do not count.
     ok: bool,
@@ -56,7 +57,7 @@ impl Status {
     }
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 struct Group {
     /// The member that answers.
     asked: MemberId,
@@ -67,7 +68,7 @@ struct Group {
     members: Vec<Row>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 struct Worker {
     member: MemberId,
     #[serde(flatten)]

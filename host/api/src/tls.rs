@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use portolan_consensus::TlsView;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::json::Json;
@@ -14,7 +15,7 @@ pub(crate) async fn show(State(state): State<Arc<ApiState>>) -> Result<Json<TlsV
     Ok(Json(state.member.certificates().await?))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Rotating {
     /// The fingerprint of the new authority.
     authority: String,

@@ -14,11 +14,12 @@ pub(crate) mod profile;
 pub(crate) mod watch;
 pub(crate) mod workers;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Something that needs an operator's attention. What an operator asked for is not a trouble, and neither is
 /// work in progress.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Trouble {
     /// What is wrong, as one word.
     pub kind: Kind,
@@ -46,7 +47,8 @@ impl Trouble {
 macro_rules! kinds {
     ($($(#[$comment:meta])* $kind:ident = $name:literal,)*) => {
         /// The kinds of trouble, by their words in JSON and in metrics.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+        #[schemars(rename = "TroubleKind")]
         pub enum Kind {
             $($(#[$comment])* #[serde(rename = $name)] $kind,)*
             /// A part could not be read, or a member of another version reports a kind that this one does not

@@ -15,10 +15,12 @@ use axum::response::{Html, IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
 use portolan_access::AuditEntry;
 use portolan_cocoa_wire::{ClusterInfo, Hidden};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::secret::ContractSecret;
 use crate::identity::Client;
+use crate::openapi::Operation;
 use crate::{ApiError, ApiState, json};
 
 /// Larger than any list of nodes and services.
@@ -28,16 +30,18 @@ const EXPECTED: &str = r#"{"cocoaSecret":"<secret>","cocoaBasic":{...}}"#;
 type Shared = State<Arc<ApiState>>;
 
 /// The body of both calls. A bare node with its `cocoaSecret` is accepted too.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(rename = "NodeCall")]
 struct Call {
     cocoa_secret: Hidden,
     cocoa_basic: ClusterInfo,
 }
 
 /// The answer of both calls.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "NodeAnswer")]
 struct Answer {
     status_code: u16,
     status_string: String,
@@ -98,6 +102,11 @@ impl IntoResponse for Answer {
     fn into_response(self) -> Response {
         json::exact(StatusCode::OK, &self)
     }
+}
+
+pub(crate) fn describe(operation: &mut Operation<'_>) {
+    operation.takes::<Call>();
+    operation.answers::<Answer>(200);
 }
 
 /// `POST /v1/getClusterInfo`: all that this member knows.

@@ -208,6 +208,12 @@ impl Api {
         })
     }
 
+    /// Reads something that is not JSON.
+    pub(crate) async fn bytes(&self, path: &str) -> Result<(HeaderMap, Vec<u8>), ClientError> {
+        self.exchange(self.request(Method::GET, path).timeout(REQUEST_TIMEOUT))
+            .await
+    }
+
     /// Opens a download, which may take any time.
     pub(crate) async fn download(&self, path: &str) -> Result<Response, ClientError> {
         let request = self.request(Method::GET, path);

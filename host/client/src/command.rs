@@ -14,6 +14,7 @@ use crate::connection::{Connection, Session};
 use crate::dns::DnsCommand;
 use crate::error::{ClientError, EXIT_CODES};
 use crate::key::{KeyState, Rotate};
+use crate::kv::KvCommand;
 use crate::member::MemberCommand;
 use crate::plugin::{Accept, Install, List, Logs, Remove, Rollback, Show};
 use crate::run::Run;
@@ -23,6 +24,9 @@ use crate::tls::TlsCommand;
 /// The commands that ask a server.
 #[derive(Debug, Subcommand)]
 pub enum ClientCommand {
+    /// Read, write, watch and lock keys
+    #[command(after_help = EXIT_CODES)]
+    Kv(Noun<KvCommand>),
     /// Manage namespaces, which are groups of clusters
     #[command(after_help = EXIT_CODES)]
     Namespace(Noun<NamespaceCommand>),
@@ -104,6 +108,7 @@ impl ClientCommand {
     /// What went wrong, with its [`ClientError::exit_code`].
     pub fn run(self) -> Result<(), ClientError> {
         match self {
+            Self::Kv(noun) => run(noun.connection, noun.command),
             Self::Namespace(noun) => run(noun.connection, noun.command),
             Self::Cluster(noun) => run(noun.connection, noun.command),
             Self::Shard(noun) => run(noun.connection, noun.command),

@@ -3,6 +3,7 @@
 mod check;
 mod documents;
 mod events;
+mod gateways;
 mod history;
 mod import;
 pub(crate) mod paths;
@@ -24,6 +25,7 @@ mod zones;
 
 use clap::Subcommand;
 use portolan_dns::SiteCode;
+use portolan_gateways::{AcmeCommand, WebhookProvider};
 
 use self::events::DnsEvents;
 use self::import::Import;
@@ -80,6 +82,11 @@ pub enum DnsCommand {
     Survivor,
     /// Take over the sites, services and accounts of a CocoaSyncer deployment
     Import(Import),
+    /// Serve zones to external-dns, as its webhook provider; for reports of troubles, see `dns webhooks`
+    Webhook(WebhookProvider),
+    /// Answer the DNS-01 challenges of ACME clients such as lego and certbot
+    #[command(subcommand)]
+    Acme(AcmeCommand),
 }
 
 impl Run for DnsCommand {
@@ -101,6 +108,8 @@ impl Run for DnsCommand {
             Self::Events(events) => events.run(session).await,
             Self::Survivor => survivor::show(session).await,
             Self::Import(import) => import.run(session).await,
+            Self::Webhook(provider) => provider.run(session).await.map_err(gateways::failed),
+            Self::Acme(command) => command.run(session).await.map_err(gateways::failed),
         }
     }
 }

@@ -32,16 +32,20 @@ pub enum ClientError {
     /// The request was accepted, but its work failed; or the answer cannot be read.
     #[error("{0}")]
     Failed(String),
+    /// The command that ran under a lock has failed.
+    #[error("the command has ended with status {0}")]
+    Command(u8),
     /// The output cannot be written.
     #[error("cannot print: {0}")]
     Output(#[from] io::Error),
 }
 
 impl ClientError {
-    /// One of [`EXIT_CODES`].
+    /// One of [`EXIT_CODES`], or that of a command under a lock.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Usage(_) => 2,
+            Self::Command(status) => *status,
             Self::Refused { status: 404, .. } => 3,
             Self::Refused {
                 status: 409 | 412, ..

@@ -21,6 +21,7 @@ mod follow;
 mod invite;
 mod key;
 mod key_value;
+mod kv;
 mod login;
 mod member;
 mod outline;

@@ -6,6 +6,7 @@
 use std::fmt;
 
 use chrono::{DateTime, FixedOffset, SecondsFormat, Utc};
+use schemars::JsonSchema;
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -13,7 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 const MASK: &str = "***";
 
 /// `cocoaBasic`: a node, and everything that it knows.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ClusterInfo {
     /// The port on which it listens.
@@ -70,7 +71,7 @@ impl ClusterInfo {
 }
 
 /// A node: a place that serves lines.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeInfo {
     /// Its name for people.
@@ -97,7 +98,7 @@ pub struct NodeInfo {
 }
 
 /// A service: a name whose records follow nodes.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ManagedService {
     /// Its name.
@@ -111,7 +112,7 @@ pub struct ManagedService {
 }
 
 /// An account at a DNS provider.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct CloudPlatform {
     /// `Ali`.
@@ -124,8 +125,9 @@ pub struct CloudPlatform {
 
 /// A text that is read from requests and not shown in answers: in JSON it is `***`, or empty if there is
 /// none. The only exception is a secret that the request itself has sent ([`ClusterInfo::tell_back`]).
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(from = "SecretString")]
+#[schemars(with = "String", !from)]
 pub struct Hidden {
     text: SecretString,
     told_back: bool,
@@ -177,7 +179,8 @@ impl Serialize for Hidden {
 
 /// A time as RFC 3339 with its offset: `2023-09-18T22:54:22.0765568+08:00`. Go's zero time is
 /// `0001-01-01T00:00:00Z`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
+#[schemars(with = "String", extend("format" = "date-time"))]
 pub struct Timestamp(DateTime<FixedOffset>);
 
 impl Timestamp {

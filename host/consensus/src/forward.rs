@@ -5,6 +5,7 @@ use std::time::Duration;
 use portolan_store::MemberId;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use tracing::Instrument as _;
 
 use crate::error::Error;
 use crate::member::{Member, REQUEST_TIMEOUT, WeakMember, unexpected};
@@ -119,7 +120,8 @@ impl Member {
         let link = self.0.peers.link(leader, &node);
         let timeout = deadline.saturating_duration_since(Instant::now());
         let started = Instant::now();
-        match link.call(request, timeout).await {
+        let span = portolan_trace::child!("raft.forward", leader);
+        match link.call(request, timeout).instrument(span).await {
             Ok(reply) => Ok(reply),
             Err(LinkError::Remote(error)) => Err(error),
             Err(LinkError::NotSent { .. }) => Err(not_led),

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use futures_util::stream::{Stream, unfold};
+use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +20,8 @@ pub trait Kind: Copy + Serialize + DeserializeOwned + Send + Sync + 'static {}
 impl<K: Copy + Serialize + DeserializeOwned + Send + Sync + 'static> Kind for K {}
 
 /// One event.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EventOf{K}")]
 pub struct JournalEvent<K> {
     /// Grows by one with each event of the journal.
     pub number: u64,

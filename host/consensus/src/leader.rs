@@ -5,7 +5,8 @@ use std::time::Duration;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::ReadPolicy;
 use portolan_store::raft::{ClientWriteError, Command, Outcome, TypeConfig};
-use portolan_store::{MemberId, Op, Revision, Txn};
+use portolan_store::{MemberId, Op, Revision, Space, Txn};
+use tracing::Instrument as _;
 
 use crate::error::Error;
 use crate::member::Member;
@@ -58,7 +59,10 @@ impl Member {
 
     pub(crate) async fn write(&self, txn: std::sync::Arc<Txn>) -> Result<Revision, Error> {
         self.check_room(&txn)?;
-        let write = self.0.write_gate.write(Command(txn));
+        let span = portolan_trace::child!("raft.replicate", changes = txn.ops.len());
+        let steered = txn.ops.iter().filter_map(|op| op.key_in(Space::Steering));
+        portolan_trace::Cause::remember(&span, steered);
+        let write = self.0.write_gate.write(Command(txn)).instrument(span);
         let unknown = || Error::UnknownOutcome {
             what: "the write".into(),
             waited_ms: WRITE_TIMEOUT.as_millis() as u64,

@@ -28,7 +28,6 @@ pub mod documents;
 mod error;
 mod feature_level;
 mod features;
-pub mod files;
 mod forward;
 mod founding;
 mod group;
@@ -93,7 +92,7 @@ pub use options::{Limits, Options, Profile, RaftOptions, ReadMode, StartMode};
 pub use peers::{PEER_PATH, PEER_PROTOCOL, TLS_REQUIRED};
 pub use portolan_store::{
     Consistency, Event, Guard, Key, MemberId, Objects, Op, Page, Record, Revision, Scan, Space,
-    Txn, Watch, WatchError, object,
+    State, Txn, Watch, WatchError, files, object,
 };
 pub use questions::AskError;
 pub use recover::Recovery;

@@ -9,7 +9,7 @@ use parking_lot::{Mutex, RwLock};
 use portolan_store::raft::Membership;
 use portolan_store::{
     Checkpointer, Consistency, MemberId, MemberNode, Op, Page, Raft, Record, Revision, Scan, Space,
-    Store, Txn, Watch,
+    State, Store, Txn, Watch,
 };
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -172,6 +172,15 @@ impl Member {
     ) -> Result<Page, Error> {
         self.catch_up(consistency).await?;
         Ok(self.0.store.scan(space, &scan))
+    }
+
+    /// All keys as of one revision. Later writes do not change it, and it costs no copy.
+    ///
+    /// # Errors
+    /// As [`Member::get`].
+    pub async fn state(&self, consistency: Consistency) -> Result<State, Error> {
+        self.catch_up(consistency).await?;
+        Ok(self.0.store.state())
     }
 
     /// Makes changes, all or none; returns when they are on a majority's disks and applied.
@@ -375,14 +384,17 @@ impl Member {
             Ok(())
         };
         for op in &txn.ops {
-            let (key, value) = match op {
-                Op::Put { key, value, .. } => (key, value.len()),
-                Op::Delete { key, .. } => (key, 0),
+            let (space, key, value) = match op {
+                Op::Put { space, key, value } => (space, key, value.len()),
+                Op::Delete { space, key } => (space, key, 0),
             };
             if key.is_empty() {
                 return Err(Error::EmptyKey);
             }
-            within("key", key.len() as u64, limits.max_key_bytes as u64)?;
+            // The daemon's own keys may contain one of the user's.
+            if *space != Space::System {
+                within("key", key.len() as u64, limits.max_key_bytes as u64)?;
+            }
             within("value", value as u64, limits.max_value_bytes as u64)?;
         }
         within("transaction", txn.bytes(), MAX_TXN_BYTES)

@@ -1,15 +1,18 @@
 //! The result of a membership change.
 
 use portolan_store::MemberId;
-use portolan_store::raft::{LogId, Membership};
+use portolan_store::raft::{LogId, Membership, schema};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A membership as it was committed, in the KV contract's shape:
 /// `{"log_id":{"leader_id":{"term","node_id"},"index"},"data":{"value":null},"membership":{"configs":[[1]],"nodes":{"1":{"addr":".."}}}}`.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct MembershipChange {
+    #[schemars(with = "schema::LogId")]
     log_id: LogId,
     data: NoData,
+    #[schemars(with = "schema::Membership")]
     membership: Membership,
 }
 
@@ -31,7 +34,7 @@ impl MembershipChange {
 }
 
 /// A membership change carries no data; the contract shows that as `{"value":null}`.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 struct NoData {
     value: Option<()>,
 }

@@ -8,7 +8,8 @@ use openraft::errors::Fatal;
 use openraft::metrics::RaftMetrics;
 use openraft::{Instant, ServerState};
 use portolan_store::MemberId;
-use portolan_store::raft::{LogId, StoredMembership, TypeConfig, Vote};
+use portolan_store::raft::{LogId, StoredMembership, TypeConfig, Vote, schema};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::member::Member;
@@ -17,22 +18,30 @@ use crate::member::Member;
 type Moment = u64;
 
 /// What `/metrics` shows inside `"Ok"`. Moments are nanoseconds since the epoch.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct MetricsView {
+    #[schemars(with = "Result<(), serde_json::Value>")]
     running_state: Result<(), Fatal<TypeConfig>>,
     id: MemberId,
     current_term: u64,
+    #[schemars(with = "schema::Vote")]
     vote: Vote,
     last_log_index: Option<u64>,
+    #[schemars(with = "Option<schema::LogId>")]
     last_applied: Option<LogId>,
+    #[schemars(with = "Option<schema::LogId>")]
     snapshot: Option<LogId>,
+    #[schemars(with = "Option<schema::LogId>")]
     purged: Option<LogId>,
+    #[schemars(with = "String")]
     state: ServerState,
     current_leader: Option<MemberId>,
     millis_since_quorum_ack: Option<u64>,
     last_quorum_acked: Option<Moment>,
+    #[schemars(with = "schema::StoredMembership")]
     membership_config: StoredMembership,
     heartbeat: Option<BTreeMap<MemberId, Option<Moment>>>,
+    #[schemars(with = "Option<BTreeMap<MemberId, Option<schema::LogId>>>")]
     replication: Option<BTreeMap<MemberId, Option<LogId>>>,
 }
 

@@ -4,13 +4,14 @@ use std::fmt::Display;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::now_ms;
 use crate::member::Member;
 
 /// A worker of the leader, for those who judge its health.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WorkerView {
     /// Its work, with the part of it: `steering/zones`.
     pub name: String,
@@ -23,7 +24,7 @@ pub struct WorkerView {
 }
 
 /// Why a worker fails.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WorkerFailure {
     /// The last error.
     pub reason: String,

@@ -9,6 +9,7 @@ use std::fmt;
 
 use arcstr::{ArcStr, literal};
 use portolan_rdata::one_name;
+use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -33,7 +34,8 @@ struct Written<'a>(#[serde(borrow)] Cow<'a, str>);
 macro_rules! checked_text {
     ($(#[$doc:meta])* $name:ident, $parse:path $(, $common:literal)*) => {
         $(#[$doc])*
-        #[derive(Debug, Clone, PartialEq, Eq, Hash)]
+        #[derive(Debug, Clone, PartialEq, Eq, Hash, JsonSchema)]
+        #[schemars(with = "String")]
         pub struct $name(ArcStr);
 
         impl $name {
@@ -247,7 +249,9 @@ impl SetId {
 
 /// How long an answer may be cached, in seconds: from 0, which means "not at all", to 2³¹−1 (RFC 2181 §8).
 /// A provider that does not support a TTL reports the one that it uses instead.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(try_from = "i64", into = "u32")]
 pub struct Ttl(u32);
 

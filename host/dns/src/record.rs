@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::names::{DomainName, LineCode, RecordType, SetId};
 
 /// What identifies a record set within a zone.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 pub struct RecordKey {
     /// The absolute name.
     pub name: DomainName,
@@ -49,7 +52,9 @@ impl std::fmt::Display for RecordKey {
 }
 
 /// One value of a record set.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 pub struct RecordValue {
     /// In presentation format.
     pub content: String,
@@ -72,7 +77,7 @@ impl RecordValue {
 }
 
 /// The data of a record set: the part that the daemon manages, compares and remembers.
-#[derive(Debug, Clone, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RecordData {
     /// Seconds.
     pub ttl: u32,

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The number of slots of a cluster.
@@ -17,7 +18,9 @@ pub const SLOTS: u16 = 16_384;
 pub struct NotSlots(pub String);
 
 /// Slots from `first` to `last`, both included. As text `5-9`, or `5` for a single slot.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(into = "String", try_from = "String")]
 pub struct SlotRange {
     first: u16,
@@ -116,7 +119,7 @@ impl TryFrom<String> for SlotRange {
 }
 
 /// A set of slots, kept as the fewest ranges in ascending order.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(from = "Vec<SlotRange>", into = "Vec<SlotRange>")]
 pub struct SlotSet(Vec<SlotRange>);
 

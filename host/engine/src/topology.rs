@@ -1,5 +1,6 @@
 //! The topology of a cluster, and the result of pushing it.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::forks::Forks;
@@ -7,8 +8,9 @@ use crate::names::{NodeAddr, NodeId};
 use crate::slots::SlotSet;
 
 /// The role of a node in its shard.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "ReplicationRole")]
 pub enum Role {
     /// Accepts writes; one per shard.
     Master,

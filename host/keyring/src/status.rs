@@ -1,6 +1,7 @@
 //! The state of the cluster key, for operators.
 
 use portolan_consensus::{Consistency, KeyId, MemberId, Scan};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::KeyringError;
@@ -9,7 +10,7 @@ use crate::rotation::{Held, KeyPlan};
 use crate::sealed::Secrets;
 
 /// The keys of the group, by their ids, and what they seal.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct KeyStatus {
     /// The keys that members hold. The first one seals new secrets.
     pub keys: Vec<KeyId>,
@@ -26,7 +27,7 @@ pub struct KeyStatus {
 }
 
 /// A rotation in progress.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RotationStatus {
     /// `requested`, `spreading`, `renewing` or `dropping`.
     pub step: &'static str,
@@ -39,7 +40,7 @@ pub struct RotationStatus {
 }
 
 /// A member that has not taken the step of a rotation yet.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Awaited {
     /// The member.
     pub member: MemberId,

@@ -6,13 +6,14 @@ use std::ops::RangeInclusive;
 use portolan_consensus::documents::Document;
 use portolan_dns::{DomainName, Family, LineCode, ServiceName, SiteCode, Ttl, ZoneName};
 use portolan_health::Check;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Short, because lines move. Seconds.
 const STANDARD_TTL: i64 = 60;
 
 /// A service, as operators configure it and as it is stored.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Service {
     /// Its name.
@@ -51,7 +52,7 @@ pub struct Service {
 }
 
 /// The settings of survivor mode.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SurvivorMode {
     /// How often a site without a quorum renews its value in the zone. A site whose value does not change for
@@ -77,7 +78,9 @@ fn standard_ttl() -> Ttl {
 }
 
 /// A record type that holds addresses.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum AddressType {
     /// IPv4 addresses.
@@ -97,7 +100,7 @@ impl AddressType {
 }
 
 /// What happens to a service's lines if the provider has none.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum WithoutLines {
     /// The provider gets only the records of the line `default`.
@@ -108,7 +111,7 @@ pub enum WithoutLines {
 }
 
 /// Where the records of a service point.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     untagged,
     expecting = "{\"sites\": \"all\"}, {\"sites\": [codes]}, or {\"namespace\", \"cluster\", \"role\", \"shard\"}"
@@ -129,7 +132,7 @@ impl Default for Target {
 }
 
 /// The sites that a service runs at.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SitesTarget {
     /// Which sites.
@@ -137,7 +140,7 @@ pub struct SitesTarget {
 }
 
 /// All sites or some.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum SiteChoice {
     /// All sites.
@@ -147,7 +150,7 @@ pub enum SiteChoice {
 }
 
 /// The word `all`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum All {
     /// `all`.
@@ -155,7 +158,7 @@ pub enum All {
 }
 
 /// Nodes of a sharded cluster, by their role.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterTarget {
     /// The namespace of the cluster.
@@ -171,7 +174,7 @@ pub struct ClusterTarget {
 }
 
 /// The role of a node in its shard.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeRole {
     /// The node that takes writes.

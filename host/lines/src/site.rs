@@ -8,6 +8,7 @@ use portolan_consensus::MemberId;
 use portolan_consensus::documents::Document;
 use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_health::{Check, Detection, validate_methods};
+use schemars::JsonSchema;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -18,7 +19,7 @@ pub const STANDARD_PRIORITY: u32 = 100;
 const MAX_ADDRESSES: usize = 16;
 
 /// A site, as operators configure it and as it is stored.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Site {
     /// Its code, by which everything refers to it.
@@ -60,7 +61,7 @@ fn readiness() -> Option<u32> {
 }
 
 /// A line that a site serves.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(from = "LineSpec")]
 pub struct SiteLine {
     /// The line.
@@ -70,7 +71,7 @@ pub struct SiteLine {
 }
 
 /// A line as a request gives it: `"CT"` or `{"line": "CT", "priority": 10}`.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(
     untagged,
     expecting = "a line's code, or {\"line\": \"CT\", \"priority\": 10}"
@@ -93,7 +94,7 @@ impl From<LineSpec> for SiteLine {
 }
 
 /// Where a site's addresses of one family come from.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Addresses {
     /// The operator gave them.
@@ -136,7 +137,7 @@ impl<'de> Deserialize<'de> for Addresses {
 pub type SiteAddresses = BTreeMap<(SiteCode, Family), Vec<IpAddr>>;
 
 /// How a site's addresses of one family are detected.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Detected {
     /// The methods. They are tried in this order until one finds an address.
@@ -144,7 +145,7 @@ pub struct Detected {
 }
 
 /// Whether a site's health decides on its use, or an operator does.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Intent {
     /// Its health decides.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use portolan_sandbox::{Asks, CredentialAsk, HostGrant};
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -10,7 +11,7 @@ use crate::record::Trusted;
 use crate::users::Broken;
 
 /// What changes if a held version is accepted.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
 pub struct Held {
     /// The version that runs.
     pub from: String,

@@ -1,10 +1,11 @@
 //! Which members have a component.
 
 use portolan_consensus::MemberId;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 /// A member, and whether it has a component.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Holder {
     /// Its id.
     pub member: MemberId,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::{Member, MemberId};
 use portolan_sandbox::{LogLine, Plugins};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 /// The question is the name of a plugin and the time of the last known line. The answer is the later lines.
@@ -14,7 +15,7 @@ pub(crate) const TOPIC: &str = "plugin-log";
 const WITHIN: Duration = Duration::from_secs(2);
 
 /// The last lines of a plugin.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 pub struct Log {
     /// The oldest first.
     pub lines: Vec<MemberLine>,
@@ -25,7 +26,7 @@ pub struct Log {
 }
 
 /// A line, and the member on which it was logged.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct MemberLine {
     member: MemberId,
     #[serde(flatten)]

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use portolan_consensus::documents::{Documents, LostRace as _, Stored, decode, encode};
 use portolan_consensus::{Consistency, Member, Revision, Space, Txn};
 use portolan_sandbox::{Package, Plugin, PluginState, PluginStatus, Plugins, Trust, Verdict};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
@@ -47,7 +48,7 @@ pub struct PluginTrust {
 }
 
 /// A version that is trusted from now on.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Accepted {
     /// The plugin.
     pub name: String,

@@ -1,5 +1,7 @@
 //! The command line.
 
+use std::path::PathBuf;
+
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 use portolan_client::ClientCommand;
@@ -60,6 +62,11 @@ pub enum Command {
     Completions {
         /// The shell
         shell: Shell,
+    },
+    /// Write a manual page for each command
+    Man {
+        /// Where to; it is created if it is missing
+        directory: PathBuf,
     },
 }
 

@@ -18,6 +18,7 @@ use portolan_sandbox::{PublicKey, SandboxOptions};
 use portolan_shards::ShardsOptions;
 use portolan_steering::SteeringOptions;
 use portolan_tls::TlsFiles;
+use portolan_trace::{ExportError, TraceOptions};
 use serde::{Deserialize, Serialize};
 
 pub use crate::contract_options::{ContractOptions, Secret, SecretError};
@@ -61,6 +62,8 @@ pub struct Config {
     pub tls: TlsFiles,
     /// What is written to stderr.
     pub log: LogOptions,
+    /// Where traces go.
+    pub trace: TraceOptions,
     /// Raft's timing and the bounds of log and checkpoint.
     pub raft: RaftOptions,
     /// Limits on what clients store.
@@ -105,6 +108,7 @@ impl Default for Config {
             access: AccessOptions::default(),
             tls: TlsFiles::default(),
             log: LogOptions::default(),
+            trace: TraceOptions::default(),
             raft: RaftOptions::default(),
             limits: Limits::default(),
             backup: BackupOptions::default(),
@@ -147,6 +151,7 @@ impl Config {
         if self.plugins_require_signature && self.plugins_keys.is_empty() {
             return Err(ConfigError::NobodySigns);
         }
+        self.trace.url()?;
         telemetry::filter(&self.log.level).map_err(|error| ConfigError::LogLevel {
             level: self.log.level.clone(),
             reason: error.to_string(),
@@ -322,6 +327,9 @@ pub enum ConfigError {
     /// Ids start at 1.
     #[error("id = 0 is not a member id; they start at 1")]
     IdZero,
+    /// An option of `[trace]` is wrong.
+    #[error(transparent)]
+    Trace(#[from] ExportError),
     /// The log level cannot be parsed.
     #[error(
         "log.level = \"{level}\" cannot be understood ({reason}); use error, warn, info, debug or trace, \

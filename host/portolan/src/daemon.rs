@@ -1,29 +1,30 @@
 //! The daemon: the order in which its parts start, and its shutdown.
 
+mod error;
+
 use std::io::{Write as _, stderr};
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_access::{Access, OptionError};
+use portolan_access::Access;
 use portolan_alerts::Sender;
 use portolan_api::{
     ApiState, Certificates, Hosts, HttpMetrics, Security, StartupGate, TroubleGauges,
     register_process, router, serve, watch_troubles,
 };
 use portolan_backup::Backups;
-use portolan_consensus::{Member, Options, StartError, StartMode, Tls, holds_member};
+use portolan_consensus::{Member, Options, StartMode, Tls, holds_member};
 use portolan_engine::Engines;
-use portolan_health::{Detector, ProbeSetupError, Prober};
+use portolan_health::{Detector, Prober};
 use portolan_keyring::Keyring;
+use portolan_kv::Kv;
 use portolan_nameserver::{LocalProviders, Nameserver};
 use portolan_plugins::PluginTrust;
-use portolan_sandbox::{Plugins, Sandbox, SandboxOptions, SetupError, Signers};
+use portolan_sandbox::{Plugins, Sandbox, SandboxOptions, Signers};
 use portolan_shards::Shards;
 use portolan_steering::{PluginProviders, Ports, Steering};
-use portolan_tls::TlsError;
 use prometheus::Registry;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -31,13 +32,13 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+pub use self::error::DaemonError;
 use crate::cluster_nodes::ClusterNodes;
-use crate::config::{Config, ConfigError};
-use crate::contract_options::SecretError;
+use crate::config::Config;
 use crate::first_steps::FirstSteps;
 use crate::plugin_users::PluginUsers;
-use crate::plugins;
 use crate::sealed::sealed_documents;
+use crate::{plugins, systemd};
 
 /// How often a starting daemon checks whether it is ready, and how often it logs that it is not.
 const READY_POLL: Duration = Duration::from_millis(20);
@@ -113,6 +114,7 @@ impl Daemon {
         let access = Arc::clone(&state.access);
         let dns = nameserver.as_ref().map(Nameserver::address);
         parts.spawn(Arc::clone(&access).run(stop.clone()));
+        parts.spawn(Arc::clone(&state.kv).run(stop.clone()));
         parts.spawn(Arc::clone(&state.steering).run(stop.clone()));
         parts.spawn(Arc::clone(&state.shards).run(stop.clone()));
         parts.spawn(Arc::clone(&state.keyring).run(stop.clone()));
@@ -122,6 +124,8 @@ impl Daemon {
         parts.spawn(watch_troubles(Arc::clone(&state), stop.clone()));
         door.admit_members(member.clone());
         door.open(router(state));
+        systemd::started();
+        let _watchdog = AbortOnDropHandle::new(tokio::spawn(systemd::report(member.clone())));
         let announced = member.clone();
         let announcement = AbortOnDropHandle::new(tokio::spawn(async move {
             announce(&announced, address).await;
@@ -138,6 +142,7 @@ impl Daemon {
             () = one_panics(&mut parts) => return Err(DaemonError::Panicked),
         }
         tracing::info!("shutting down: finishing running requests");
+        systemd::stopping();
         drop(announcement);
         stop.cancel();
         while let Some(ended) = parts.join_next().await {
@@ -231,6 +236,7 @@ async fn start(
     }));
     let nameserver = Nameserver::start(member.clone(), config.dns, &registry).await?;
     let state = ApiState {
+        kv: Kv::new(member.clone(), &registry)?,
         backups: Backups::new(member.clone(), config.backup, &registry)?,
         keyring: Keyring::new(member.clone(), sealed_documents(), config.key),
         hosts: Arc::new(Hosts::new(member.clone(), names)),
@@ -309,90 +315,4 @@ async fn announce(member: &Member, listen: SocketAddr) {
         advertise = member.advertise(),
         "portolan is ready"
     );
-}
-
-/// Why the daemon did not start or did not stop cleanly.
-#[derive(Debug, thiserror::Error)]
-pub enum DaemonError {
-    /// The address cannot be used.
-    #[error("cannot listen on {address}")]
-    Listen {
-        /// The address.
-        address: SocketAddr,
-        /// The system's error.
-        source: std::io::Error,
-    },
-    /// The member did not start.
-    #[error(transparent)]
-    Member(#[from] StartError),
-    /// The plugin host did not start.
-    #[error(transparent)]
-    Sandbox(#[from] SetupError),
-    /// Health checks cannot be set up.
-    #[error(transparent)]
-    Checks(#[from] ProbeSetupError),
-    /// The HTTP clients of address detection or of webhooks cannot be set up.
-    #[error(transparent)]
-    Outbound(#[from] portolan_outbound::SetupError),
-    /// An option is invalid.
-    #[error(transparent)]
-    Configuration(#[from] ConfigError),
-    /// An option of `[access]` is wrong.
-    #[error(transparent)]
-    Access(#[from] OptionError),
-    /// The daemon would found a group that nobody can log in to.
-    #[error(
-        "requests need a token, and the new group in {} would have none: found it with `portolan init --data \
-         {}`, which prints the first administrator's token, or write a token of yours into a file and name the \
-         file in access.admin_token_file (PORTOLAN_ACCESS_ADMIN_TOKEN_FILE)",
-        data.display(), data.display()
-    )]
-    NobodyCouldAdminister {
-        /// The data directory.
-        data: PathBuf,
-    },
-    /// The operator's certificates cannot be used.
-    #[error(transparent)]
-    Certificates(#[from] TlsError),
-    /// The secret of the contract `/v1` cannot be read.
-    #[error(transparent)]
-    Secret(#[from] SecretError),
-    /// The DNS server did not start.
-    #[error(transparent)]
-    Nameserver(#[from] portolan_nameserver::StartError),
-    /// Two parts register a metric under the same name.
-    #[error("cannot register the metrics: {0}")]
-    Metrics(#[from] prometheus::Error),
-    /// The member's disk or Raft core failed for good.
-    #[error("the member failed and stops: {reason}")]
-    Failed {
-        /// What the member reported.
-        reason: String,
-    },
-    /// A part that the daemon cannot run without panicked.
-    #[error(
-        "a part of the daemon panicked, so it stops and can be started again; the log names the place"
-    )]
-    Panicked,
-    /// The member did not stop cleanly.
-    #[error("the member did not stop cleanly: {0}")]
-    Stop(portolan_consensus::Error),
-}
-
-impl DaemonError {
-    /// Whether the configuration is at fault, not the environment.
-    pub fn is_configuration(&self) -> bool {
-        matches!(
-            self,
-            Self::Member(StartError::Options(_) | StartError::StandbyWithoutId)
-                | Self::Sandbox(SetupError::Option { .. })
-                | Self::Configuration(_)
-                | Self::Access(_)
-                | Self::NobodyCouldAdminister { .. }
-                | Self::Certificates(_)
-                | Self::Secret(_)
-                | Self::Checks(_)
-                | Self::Outbound(_)
-        )
-    }
 }

@@ -14,6 +14,7 @@ mod contract_options;
 pub mod daemon;
 mod first_steps;
 mod init;
+mod journal;
 mod keys;
 mod layers;
 mod options;
@@ -27,6 +28,7 @@ mod sealed;
 mod signals;
 mod signing;
 mod source;
+mod systemd;
 pub mod telemetry;
 
 pub use cli::Cli;

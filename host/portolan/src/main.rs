@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 use std::io::{ErrorKind, Write as _, stderr, stdout};
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use portolan::cli::{Command, ConfigCommand, Options};
 use portolan::{Cli, ConfigError, Daemon, DaemonError, Signals, config, panics, telemetry};
 use portolan_client::ClientError;
+use portolan_trace::Export;
 use prometheus::Registry;
 
 #[global_allocator]
@@ -36,6 +38,7 @@ fn main() -> ExitCode {
         Command::Config(ConfigCommand::Show { options, .. }) => show(&options),
         Command::Client(command) => command.run().map_err(Into::into),
         Command::Completions { shell } => completions(shell),
+        Command::Man { directory } => manual(&directory),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -79,6 +82,12 @@ fn completions(shell: Shell) -> anyhow::Result<()> {
     print(&script)
 }
 
+fn manual(directory: &Path) -> anyhow::Result<()> {
+    std::fs::create_dir_all(directory)
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), directory))
+        .with_context(|| format!("cannot write the manual to {}", directory.display()))
+}
+
 /// Writes to standard output. A reader that closes the pipe early, as `head` does, is not an error.
 fn print(text: &[u8]) -> anyhow::Result<()> {
     match stdout().write_all(text) {
@@ -89,7 +98,15 @@ fn print(text: &[u8]) -> anyhow::Result<()> {
 
 fn serve(options: &Options) -> anyhow::Result<()> {
     let loaded = options.load()?;
-    telemetry::start(&loaded.config.log)?;
+    // This only fails if a provider is installed already, and none is at this point.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let config = &loaded.config;
+    let instance = config
+        .advertise
+        .clone()
+        .unwrap_or_else(|| config.listen.to_string());
+    let traces = Export::start(&config.trace, instance)?;
+    telemetry::start(&config.log, traces.as_ref())?;
     // The allocator asks for huge pages, which nearly doubles the resident memory of many small values for a
     // few per cent of speed. A kernel without huge pages is not an error.
     let _ = nix::sys::prctl::set_thp_disable(true);
@@ -99,8 +116,6 @@ fn serve(options: &Options) -> anyhow::Result<()> {
     }
     let registry = Registry::new();
     panics::install(&registry)?;
-    // This only fails if a provider is installed already, and none is at this point.
-    let _ = rustls::crypto::ring::default_provider().install_default();
 
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()

@@ -80,10 +80,11 @@ impl PluginCommand {
             Self::Author(command) => {
                 // Only what plugins log and print. The sandbox's warnings are in the command's own error.
                 let level = "warn,portolan_sandbox=error,portolan::plugin=info".to_owned();
-                telemetry::start(&LogOptions {
+                let log = LogOptions {
                     level,
                     ..LogOptions::default()
-                })?;
+                };
+                telemetry::start(&log, None)?;
                 let _ = rustls::crypto::ring::default_provider().install_default();
                 Ok(writeln!(stdout(), "{}", command.run()?)?)
             }
@@ -100,7 +101,7 @@ impl Compile {
             ..Options::default()
         };
         let config = options.load()?.config;
-        telemetry::start(&config.log)?;
+        telemetry::start(&config.log, None)?;
         let mut paths = self.paths;
         if paths.is_empty() {
             paths.extend(config.plugins);

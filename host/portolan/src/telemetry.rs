@@ -1,12 +1,16 @@
-//! Log lines to stderr, for people or as JSON.
+//! Log lines for people, as JSON or for the journal, and the export of traces.
 
 use std::io::{IsTerminal, stderr};
 
+use portolan_trace::Export;
 use serde::{Deserialize, Serialize};
 use tracing_subscriber::filter::ParseError;
+use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::util::TryInitError;
-use tracing_subscriber::{EnvFilter, fmt};
+use tracing_subscriber::{EnvFilter, Layer as _, fmt};
+
+use crate::journal::Journal;
 
 /// Dependencies whose messages the daemon reports in its own words. Their errors still show.
 const QUIET: &str = "openraft=error,chunked_wal=error,raft_log=error,sled=error";
@@ -49,23 +53,29 @@ impl LogOptions {
 
 /// The directives of `log.level`, after those that quiet some modules. A directive that names such a module wins.
 pub fn filter(level: &str) -> Result<EnvFilter, ParseError> {
-    EnvFilter::builder().parse(format!("{QUIET},{level}"))
+    let spans = portolan_trace::TARGET;
+    EnvFilter::builder().parse(format!("{QUIET},{spans}=off,{level}"))
 }
 
 /// Starts logging. Only the first call in a process succeeds.
-pub fn start(options: &LogOptions) -> Result<(), TelemetryError> {
-    let lines = fmt()
-        .with_env_filter(filter(&options.level)?)
+pub fn start(options: &LogOptions, traces: Option<&Export>) -> Result<(), TelemetryError> {
+    let lines = fmt::layer()
         // They would report on stderr that stderr cannot be written, and panic when that fails: a full disk
         // below the log would end the task that logs first.
         .log_internal_errors(false)
         .with_writer(stderr);
-    match options.format {
-        LogFormat::Human => lines
-            .with_ansi(stderr().is_terminal())
-            .finish()
+    let lines = match (options.format, Journal::of_stderr()) {
+        (LogFormat::Human, Some(journal)) => journal.boxed(),
+        (LogFormat::Human, None) => lines.with_ansi(stderr().is_terminal()).boxed(),
+        (LogFormat::Json, _) => lines.json().flatten_event(true).boxed(),
+    };
+    let (all, filter) = (tracing_subscriber::registry(), filter(&options.level)?);
+    match traces {
+        Some(traces) => all
+            .with(lines.with_filter(filter))
+            .with(traces.layer())
             .try_init()?,
-        LogFormat::Json => lines.json().flatten_event(true).finish().try_init()?,
+        None => all.with(lines).with(filter).try_init()?,
     }
     Ok(())
 }

@@ -17,6 +17,7 @@ use serde_json::Value;
 const LAYERS: &[&[(&str, &str)]] = &[
     &[
         ("tls", "Certificates, and whom to trust."),
+        ("trace", "Traces across members, and their export."),
         ("store", "One member's copy of the replicated store."),
     ],
     &[
@@ -31,6 +32,10 @@ const LAYERS: &[&[(&str, &str)]] = &[
         ),
     ],
     &[
+        (
+            "kv",
+            "The users' keys: transactions, pages, watches, leases.",
+        ),
         ("backup", "Backups of the store, as files."),
         ("keyring", "The rotation and the export of the cluster key."),
         ("access", "Tokens, roles, limits and the audit."),
@@ -50,6 +55,7 @@ const LAYERS: &[&[(&str, &str)]] = &[
             "nameserver",
             "The embedded DNS server, which is the provider `local`.",
         ),
+        ("gateways", "external-dns and ACME, as desired records."),
         ("outbound", "HTTP clients that only dial allowed addresses."),
         (
             "survivor",

@@ -8,6 +8,7 @@ use std::{
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument as _;
 use wasmtime::{CallHook, Store, Trap, UpdateDeadline};
 use wasmtime_wasi::I32Exit;
 
@@ -70,7 +71,9 @@ impl Bound {
         let (inner, at) = (&self.plugin.inner, self.site(function));
         let run: Run<R> =
             Box::new(move |exports, store| Box::pin(exports.call(store, function, arguments)));
-        let returned = admitted(inner, &self.binding, &at, http, run).await;
+        let span = portolan_trace::child!("plugin.call", plugin = %at.plugin, function);
+        let returned = admitted(inner, &self.binding, &at, http, run);
+        let returned = returned.instrument(span.clone()).await;
         let result = returned.and_then(|(value, denial)| {
             accept(value, denial.as_deref()).map_err(|rejection| {
                 let at = at.clone();
@@ -85,6 +88,9 @@ impl Bound {
                 error.with_denial(denial.as_deref())
             })
         });
+        if result.is_err() {
+            portolan_trace::fail(&span);
+        }
         settle(inner, &at, result.as_ref().err());
         result
     }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::CallSite;
@@ -16,7 +17,7 @@ pub(crate) struct Failures(Mutex<BTreeMap<&'static str, LastFailure>>);
 
 /// The last failed call of one function of a plugin. It failed because the sandbox had to end it or
 /// to reject its result. A provider's own errors are no failures.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LastFailure {
     /// The function of the plugin's interface.
     pub function: &'static str,

@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeMap, fmt, net::IpAddr, num::NonZeroU32, str::FromStr};
 
+use schemars::JsonSchema;
 use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use url::{Host, Url};
@@ -38,7 +39,7 @@ pub struct Grants {
 ///
 /// Private, loopback, link-local and other special addresses are refused unless the grant names the
 /// address itself (or `localhost`) or has `private`. `private` applies to the host, on any port.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "Given", into = "Given")]
 pub struct HostGrant {
     given: Given,
@@ -48,11 +49,12 @@ pub struct HostGrant {
 }
 
 /// A grant exactly as the operator wrote it, so that it can be shown again unchanged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     untagged,
     expecting = "a host grant is a text \"[http://|https://|dns://]host[:port]\" or an object {\"url\": \"…\", \"private\": true}"
 )]
+#[schemars(inline)]
 enum Given {
     Text(String),
     Object {

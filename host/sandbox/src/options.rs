@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{LimitAsks, SetupError};
@@ -103,7 +104,7 @@ impl Default for SandboxOptions {
 }
 
 /// The limits for each call of one plugin: the daemon's options, lowered by the manifest.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Limits {
     /// See [`SandboxOptions::deadline_ms`].
     pub deadline_ms: u64,

@@ -1,10 +1,11 @@
 //! Automatic balancing of a cluster: when, with which policy, and how much at a time.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The settings for automatic balancing of a cluster.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Automatic {
     /// The name of the policy.
@@ -34,7 +35,7 @@ fn no_settings() -> Value {
 }
 
 /// Hours of the day in UTC; 22 to 6 is the night.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Hours {
     /// The first hour, 0 to 23.

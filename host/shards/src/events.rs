@@ -3,11 +3,13 @@
 use std::fmt;
 
 use portolan_consensus::JournalEvent;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The kind of an event.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "ClusterEventKind")]
 pub enum EventKind {
     /// A node does not answer any more.
     NodeDown,
@@ -15,7 +17,7 @@ pub enum EventKind {
     NodeUp,
     /// A node that was behind, or had another topology, got the stored one.
     TopologyPushed,
-    /// A node has a higher version than the store, or refuses the topology.
+    /// A node has a higher version than the store, refuses the topology, or has forgotten that it sent slots away.
     Conflict,
     /// A node has writes that its shard does not have.
     NeedsResync,

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use portolan_consensus::documents::Document;
 use portolan_consensus::now_ms;
 use portolan_engine::{NodeId, SlotRange};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::model::Cluster;
@@ -19,7 +20,7 @@ const SLOW_MS: u64 = 300_000;
 const BACKOFF_MS: u64 = 1_000;
 
 /// The state of a migration.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum JobState {
     /// Waits for its turn, or for the next attempt.
@@ -58,7 +59,7 @@ impl JobState {
 }
 
 /// One migration: some slots to one shard.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Job {
     /// Its number within the cluster, in ascending order.
     pub id: u64,
@@ -138,7 +139,7 @@ impl Job {
 }
 
 /// A migration as users see it, with values derived from the job and the time.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 pub struct JobView {
     /// The migration.
     #[serde(flatten)]

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 
 use portolan_consensus::documents::Document;
 use portolan_engine::{EngineKind, Forks, NodeAddr, NodeId, Role, SLOTS, SlotRange, SlotSet};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::automatic::Automatic;
@@ -71,7 +72,7 @@ impl Node {
 }
 
 /// What an operator says about a shard, for policies.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Traits {
     /// Its share relative to the other shards; 100 for an ordinary one.

@@ -4,11 +4,13 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use portolan_engine::{EngineKind, SlotSet};
+use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// How far a replica may be behind its master and still replace it automatically.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, JsonSchema)]
+#[schemars(with = "serde_json::Value", extend("type" = ["integer", "string"]))]
 pub enum MaxLag {
     /// A limit that fits ordinary replication lag: 10,000 writes of Kvrocks, 1 MiB of Redis and Valkey.
     #[default]
@@ -71,7 +73,7 @@ impl<'de> Deserialize<'de> for MaxLag {
 }
 
 /// The options of sharded clusters. Every number has its unit in its name or is a count.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ShardsOptions {
     /// How often every node is probed, in milliseconds.
@@ -112,7 +114,7 @@ impl Default for ShardsOptions {
 
 /// The settings in which one cluster differs from the daemon's options. The options apply where a setting is
 /// none.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ClusterSettings {
     /// See [`ShardsOptions::probe_interval_ms`].

@@ -10,6 +10,7 @@ use portolan_consensus::documents::Document;
 use portolan_consensus::now_ms;
 use portolan_engine::SlotRange;
 use portolan_sandbox::migration as policy;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -23,7 +24,7 @@ use crate::model::Cluster;
 const KEPT: usize = 50;
 
 /// One move of a plan.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PlannedMove {
     /// The slots.
     pub slots: SlotRange,
@@ -48,7 +49,7 @@ pub struct PlannedMove {
 }
 
 /// A move that the policy has considered and rejected.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RejectedMove {
     /// The slots.
     pub slots: SlotRange,
@@ -92,7 +93,7 @@ pub struct Plan {
 }
 
 /// The state of a plan.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum PlanState {
     /// It has no moves.

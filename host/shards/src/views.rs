@@ -1,6 +1,7 @@
 //! Clusters, shards and nodes as the API shows them: with the fields of kvrocks-controller, and more.
 
 use portolan_engine::{EngineKind, NodeAddr, NodeError, NodeId, Probe, Role, SlotRange, Standing};
+use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 use zeroize::Zeroizing;
 
@@ -10,7 +11,7 @@ use crate::model::{Cluster, Node, Shard, Traits};
 use crate::secrets::Secrets;
 
 /// A cluster.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ClusterView {
     /// Its name.
     pub name: String,
@@ -23,7 +24,7 @@ pub struct ClusterView {
 }
 
 /// A shard.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ShardView {
     /// In the order in which they were added.
     pub nodes: Vec<NodeView>,
@@ -43,7 +44,8 @@ pub struct ShardView {
 }
 
 /// Slots in a migration: -1 for none, a number for one slot, text for a range.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, JsonSchema)]
+#[schemars(with = "serde_json::Value", extend("type" = ["integer", "string"]))]
 pub struct MovingSlots(pub Option<SlotRange>);
 
 impl Serialize for MovingSlots {
@@ -57,7 +59,7 @@ impl Serialize for MovingSlots {
 }
 
 /// A node.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct NodeView {
     /// Its id.
     pub id: NodeId,
@@ -66,8 +68,10 @@ pub struct NodeView {
     /// Its role.
     pub role: Role,
     /// Its password; empty unless it was requested.
+    #[schemars(with = "String")]
     pub password: Zeroizing<String>,
     /// The password that it uses for its master; the same.
+    #[schemars(with = "String")]
     pub master_auth: Zeroizing<String>,
     /// When it was added, in seconds since 1970.
     pub created_at: u64,
@@ -81,7 +85,7 @@ pub struct NodeView {
 }
 
 /// The current state of a node, as the answering member sees it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(tag = "state", rename_all = "lowercase")]
 pub enum NodeStatus {
     /// It works normally.
@@ -104,7 +108,7 @@ pub enum NodeStatus {
 }
 
 /// What a node reports about itself.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Report {
     /// Its role.
     pub role: Role,
@@ -118,7 +122,7 @@ pub struct Report {
 }
 
 /// The replication link between a replica and its master.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Replication {
     /// Whether the link is up.
     pub link: Link,
@@ -130,7 +134,7 @@ pub struct Replication {
 }
 
 /// The state of a replication link.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Link {
     /// The replica has the master's data and receives each write.

@@ -11,6 +11,7 @@ use std::num::NonZeroU32;
 use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_dns::{Account, BindingName, ProviderError, ZoneName};
 use portolan_sandbox::HostGrant;
+use schemars::JsonSchema;
 use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -26,9 +27,9 @@ use crate::steering::Steering;
 use crate::store::{Stored, check_revision, revision_of, until_settled};
 
 /// A binding, as a request gives it.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct BindingSpec {
+pub struct BindingSpec {
     /// Optional. It is accepted so that the JSON of an answer can be sent back.
     #[serde(default)]
     name: Option<BindingName>,
@@ -37,6 +38,7 @@ struct BindingSpec {
     settings: Map<String, Value>,
     /// None keeps the stored ones.
     #[serde(default)]
+    #[schemars(with = "Option<BTreeMap<String, String>>")]
     credentials: Option<BTreeMap<String, SecretString>>,
     #[serde(default)]
     hosts: Vec<HostGrant>,
@@ -48,7 +50,7 @@ struct BindingSpec {
 }
 
 /// A binding, as answers show it: without its secrets.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 pub struct BindingView {
     /// Its name.
     pub name: BindingName,

@@ -11,6 +11,7 @@ use portolan_dns::{
 };
 use portolan_keyring::SealedDocuments;
 use portolan_sandbox::HostGrant;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -185,7 +186,7 @@ impl OwnedSets {
 }
 
 /// A change that was made to a record set.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HistoryEntry {
     /// Milliseconds since 1970.
     pub at_ms: u64,

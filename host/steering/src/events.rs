@@ -4,6 +4,7 @@ use std::fmt;
 
 use futures_util::Stream;
 use portolan_consensus::{Consistency, JournalEvent, Revision, Txn};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::error::SteeringError;
@@ -11,8 +12,9 @@ use crate::keys;
 use crate::steering::Steering;
 
 /// The kind of an event.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "DnsEventKind")]
 pub enum EventKind {
     /// A majority of the voters cannot reach what is checked.
     Down,

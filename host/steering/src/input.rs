@@ -8,6 +8,16 @@ use serde_json::Value;
 
 use crate::error::SteeringError;
 
+/// For the schema of a body: the path has this field, so the body may leave it out. It has no unknown ones.
+pub(crate) fn named_by_path(field: &'static str) -> impl FnMut(&mut schemars::Schema) {
+    move |schema| {
+        schema.insert("additionalProperties".to_owned(), false.into());
+        if let Some(Value::Array(required)) = schema.get_mut("required") {
+            required.retain(|name| name != field);
+        }
+    }
+}
+
 /// Parses a body. The error names the field by its path.
 pub(crate) fn parse<T: DeserializeOwned>(body: Value) -> Result<T, SteeringError> {
     serde_path_to_error::deserialize(Objects(body)).map_err(|error| {

@@ -83,7 +83,7 @@ mod zone_memory;
 mod zones;
 
 pub use alarm::CONDITIONS;
-pub use bindings::{AccountZones, BindingView};
+pub use bindings::{AccountZones, BindingSpec, BindingView};
 pub use clusters::{Clusters, NoClusters};
 pub use documents::{Binding, HistoryEntry, SEALED};
 pub use error::{ErrorKind, SteeringError};
@@ -92,13 +92,13 @@ pub use options::SteeringOptions;
 pub use overview::Overview;
 pub use plan_view::{ActionView, PlanView, RefusalView};
 pub use plugin_providers::{PluginProviders, connect_to};
-pub use services::{OwnerView, ServiceView};
+pub use services::{OwnerView, ServiceSpec, ServiceView};
 pub use site_looks::SiteLook;
-pub use sites::{SiteOrder, SiteView};
+pub use sites::{SiteOrder, SiteSpec, SiteView};
 pub use status::{Trouble, TroubleKind, ZoneState, ZoneStatus};
 pub use steering::{Ports, Steering};
 pub use survive::SurvivorView;
-pub use zones::{RecordsView, ZoneChange, ZoneView};
+pub use zones::{RecordsSpec, RecordsView, ZoneChange, ZoneView};
 
 #[cfg(test)]
 mod tests;

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use futures_util::future::join_all;
 use portolan_consensus::Consistency;
 use portolan_dns::{ActionKind, BindingName, Plan, RecordData, RecordKey, Refusal, ZoneName};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::SteeringError;
@@ -13,7 +14,8 @@ use crate::scope::Scope;
 use crate::steering::Steering;
 
 /// The plan of one zone, as `GET /api/v1/dns/plan` shows it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "ZonePlan")]
 pub struct PlanView {
     /// The zone.
     pub zone: ZoneName,
@@ -34,7 +36,7 @@ pub struct PlanView {
 }
 
 /// One action of a [`PlanView`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct ActionView {
     /// The kind of action.
     pub action: ActionKind,
@@ -51,7 +53,7 @@ pub struct ActionView {
 }
 
 /// A refusal or warning in a [`PlanView`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RefusalView {
     /// The record set.
     pub key: RecordKey,

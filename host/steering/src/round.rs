@@ -17,6 +17,7 @@ use portolan_dns::{Action, ActionKind, DnsProvider as _, RecordKey, ZoneName};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument as _;
 
 use self::outcome::is_made;
 use crate::binding_queue::{Postponed, backoff, concerns_all};
@@ -189,7 +190,7 @@ impl Steering {
             let began = Instant::now();
             let part = scope.clone();
             let look = async move { steering.survey(&zone, part, Consistency::Stale).await };
-            let survey = AbortOnDropHandle::new(tokio::spawn(look)).await;
+            let survey = AbortOnDropHandle::new(tokio::spawn(look.in_current_span())).await;
             Look {
                 scope,
                 began,

@@ -8,6 +8,7 @@ use portolan_dns::{
     Wanted,
 };
 use portolan_lines::{Owners, Service, SiteChoice, SitesTarget, Target};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -22,7 +23,7 @@ use crate::store::{Stored, check_revision, revision_of, until_settled};
 use crate::world::Outlook;
 
 /// A service, as answers show it. Its JSON can be sent back unchanged.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 pub struct ServiceView {
     #[serde(flatten)]
     service: Service,
@@ -40,7 +41,7 @@ pub struct ServiceView {
 }
 
 /// The owner of a line.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct OwnerView {
     /// The codes of the sites.
     pub sites: Vec<String>,
@@ -51,8 +52,9 @@ pub struct OwnerView {
 }
 
 /// A service, as a request gives it. The fields that only answers have are ignored.
-#[derive(Deserialize)]
-struct ServiceSpec {
+#[derive(Deserialize, JsonSchema)]
+#[schemars(transform = input::named_by_path("name"))]
+pub struct ServiceSpec {
     #[serde(default)]
     name: Option<ServiceName>,
     #[serde(default, rename = "domain")]
@@ -64,6 +66,7 @@ struct ServiceSpec {
     #[serde(default, rename = "trouble")]
     _trouble: Option<Value>,
     #[serde(flatten)]
+    #[schemars(with = "Service")]
     rest: serde_json::Map<String, Value>,
 }
 

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use portolan_consensus::{Consistency, Revision, Space, Txn, now_ms};
 use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_lines::{Intent, Site, SiteState};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -18,7 +19,7 @@ use crate::store::{Stored, check_revision, revision_of, until_settled};
 use crate::world::Outlook;
 
 /// A site, as answers show it. Its JSON can be sent back unchanged.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 pub struct SiteView {
     #[serde(flatten)]
     site: Site,
@@ -43,8 +44,9 @@ impl SiteView {
 }
 
 /// A site, as a request gives it. The fields that only answers have are ignored.
-#[derive(Deserialize)]
-struct SiteSpec {
+#[derive(Deserialize, JsonSchema)]
+#[schemars(transform = input::named_by_path("code"))]
+pub struct SiteSpec {
     #[serde(default)]
     code: Option<SiteCode>,
     #[serde(default, rename = "state")]
@@ -56,6 +58,7 @@ struct SiteSpec {
     #[serde(default, rename = "known_addresses")]
     _known_addresses: Vec<IpAddr>,
     #[serde(flatten)]
+    #[schemars(with = "Site")]
     rest: serde_json::Map<String, Value>,
 }
 

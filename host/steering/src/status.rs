@@ -2,6 +2,7 @@
 
 use portolan_consensus::documents::Document;
 use portolan_dns::{BindingName, RecordKey, ZoneName};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::scope::Scope;
@@ -10,7 +11,7 @@ use crate::scope::Scope;
 const NAMED: usize = 100;
 
 /// The state of a zone in one word.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ZoneState {
     /// Not compared yet, or not now, because the provider's plugin is being compiled.
@@ -25,8 +26,9 @@ pub enum ZoneState {
 }
 
 /// Why a record set is not in the desired state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "ZoneTroubleKind")]
 pub enum TroubleKind {
     /// It needs an operator.
     Refused,
@@ -40,7 +42,8 @@ pub enum TroubleKind {
 }
 
 /// A record set that is not in the desired state.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ZoneTrouble")]
 pub struct Trouble {
     /// The record set.
     pub key: RecordKey,
@@ -52,7 +55,7 @@ pub struct Trouble {
 
 /// The state of a zone. The leader's is live. Other members show what the leader stored last. The leader
 /// stores it when anything but a time has changed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneStatus {
     /// The zone.
     pub zone: ZoneName,

@@ -28,6 +28,7 @@ use std::sync::Arc;
 use portolan_consensus::MemberId;
 use portolan_dns::ZoneName;
 use portolan_survivor::{LineKey, Quorum, SiteName};
+use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -38,7 +39,7 @@ use self::zone_runner::ZoneRunner;
 use crate::steering::Steering;
 
 /// The state of survivor mode in one zone, as `GET /api/v1/dns/survivor` shows it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct SurvivorView {
     /// The zone.
     pub zone: ZoneName,

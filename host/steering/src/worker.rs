@@ -9,9 +9,11 @@ use portolan_consensus::documents::decode;
 use portolan_consensus::{Consistency, Event, Record, Revision, Space, WatchError, Worker};
 use portolan_dns::{DomainName, ServiceName, ZoneName};
 use portolan_lines::{Service, Target};
+use portolan_trace::Cause;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument as _;
 
 use crate::documents::{ServicesAt, WantedSets};
 use crate::error::SteeringError;
@@ -37,6 +39,8 @@ struct Task {
     changed: Option<Changed>,
     /// None while the zone's round is running.
     memory: Option<Box<ZoneMemory>>,
+    /// The traced write that has made it due.
+    cause: Option<Cause>,
 }
 
 /// What has changed in a zone.
@@ -93,6 +97,7 @@ impl Steering {
             running: JoinSet::new(),
             zones: HashMap::new(),
             followed: BTreeMap::new(),
+            cause: None,
         };
         reconciler.work().await;
         reconciler.wind_up().await;
@@ -116,6 +121,8 @@ struct Reconciler {
     zones: HashMap<Id, ZoneName>,
     /// The cluster nodes that each service followed last.
     followed: BTreeMap<ServiceName, Result<Vec<IpAddr>, String>>,
+    /// The traced write whose change is being noticed.
+    cause: Option<Cause>,
 }
 
 impl Reconciler {
@@ -191,6 +198,7 @@ impl Reconciler {
 
     fn notice(&mut self, event: &Event) {
         let key = &event.key;
+        self.cause = Cause::take(key);
         let zone = |prefix| ZoneName::parse(key.strip_prefix(prefix)?).ok();
         let piece = |prefix| keys::place_of_piece(prefix, key);
         if let Some(zone) = zone(keys::ZONES).or_else(|| zone(keys::ZONE_SERVICES)) {
@@ -214,6 +222,7 @@ impl Reconciler {
         } else if FOR_ALL.iter().any(|prefix| key.starts_with(prefix)) {
             self.all_due();
         }
+        self.cause = None;
     }
 
     /// An operator asked for a round now, so nothing waits any longer.
@@ -280,8 +289,10 @@ impl Reconciler {
             due: now,
             changed: Some(Changed::All),
             memory: Some(Box::new(ZoneMemory::new(zone.clone()))),
+            cause: None,
         });
         task.due = now;
+        task.cause = self.cause.clone().or(task.cause.take());
         task
     }
 
@@ -305,8 +316,13 @@ impl Reconciler {
                 }
                 Some(Changed::All) | None => Scope::Zone,
             };
+            let span = portolan_trace::root!("dns.reconcile", %zone);
+            if let Some(cause) = task.cause.take() {
+                cause.leads_to(&span);
+            }
             let round = self.running.spawn(async move {
-                let due = steering.round(&this, scope, &mut memory, &term).await;
+                let round = steering.round(&this, scope, &mut memory, &term);
+                let due = round.instrument(span).await;
                 (memory, due)
             });
             self.zones.insert(round.id(), zone.clone());

@@ -7,10 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_consensus::{Consistency, Revision, Space, Txn, now_ms};
 use portolan_dns::{BindingName, DomainName, ServiceName, Wanted, ZoneName};
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use self::records::{RecordSpec, RecordsSpec, check};
+pub use self::records::RecordsSpec;
+use self::records::{RecordSpec, check};
 use crate::documents::{
     AskedFor, History, HistoryEntry, Serves, ServicesAt, WantedSets, ZoneRecords, encode,
 };
@@ -33,7 +35,7 @@ const MAX_NAME_BYTES: usize = 384 << 10;
 const MAX_CHANGES: usize = 1_000;
 
 /// A zone's desired record sets, as answers show them. The JSON can be sent back unchanged.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct RecordsView {
     /// The zone.
     pub zone: ZoneName,
@@ -46,7 +48,7 @@ pub struct RecordsView {
 }
 
 /// A summary of a zone.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct ZoneView {
     /// Its name.
     pub zone: ZoneName,
@@ -61,7 +63,7 @@ pub struct ZoneView {
 }
 
 /// A change and its zone.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct ZoneChange {
     /// The zone.
     pub zone: ZoneName,

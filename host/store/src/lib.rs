@@ -12,6 +12,7 @@
 #![forbid(unsafe_code)]
 
 mod checkpoint;
+pub mod files;
 mod identity;
 pub mod machine;
 mod member_node;

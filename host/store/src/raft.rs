@@ -1,5 +1,7 @@
 //! openraft's types, configured for Portolan.
 
+pub mod schema;
+
 use std::fmt;
 use std::sync::Arc;
 

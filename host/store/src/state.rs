@@ -63,30 +63,30 @@ impl State {
         self.spaces[space as usize].get(key)
     }
 
+    /// The keys that begin with `prefix`, in order, from `start` on.
+    pub fn range<'a>(
+        &'a self,
+        space: Space,
+        prefix: &'a str,
+        start: &'a str,
+    ) -> impl Iterator<Item = (&'a Key, &'a Record)> {
+        let bounds = (Bound::Included(start.max(prefix)), Bound::Unbounded);
+        let rest = self.spaces[space as usize].range::<_, str>(bounds);
+        rest.take_while(move |(key, _)| key.starts_with(prefix))
+    }
+
     pub(crate) fn scan(&self, space: Space, scan: &Scan) -> Page {
-        let limit = scan.limit.unwrap_or(usize::MAX);
-        let mut page = Page {
+        let after = scan.after.as_ref();
+        let rows = self.range(space, &scan.prefix, after.map_or("", |key| key));
+        let mut rows = rows.skip_while(|(key, _)| Some(*key) == after);
+        let items = rows.by_ref().take(scan.limit.unwrap_or(usize::MAX));
+        Page {
+            items: items
+                .map(|(key, record)| (key.clone(), record.clone()))
+                .collect(),
+            more: rows.next().is_some(),
             revision: self.revision(),
-            ..Page::default()
-        };
-        let start = match &scan.after {
-            Some(after) if after.as_ref() >= scan.prefix.as_str() => {
-                Bound::Excluded(after.as_ref())
-            }
-            _ => Bound::Included(scan.prefix.as_str()),
-        };
-        for (key, record) in self.spaces[space as usize].range::<_, str>((start, Bound::Unbounded))
-        {
-            if !key.starts_with(&scan.prefix) {
-                break;
-            }
-            if page.items.len() == limit {
-                page.more = true;
-                break;
-            }
-            page.items.push((key.clone(), record.clone()));
         }
-        page
     }
 
     /// All rows, space by space in key order.

@@ -40,8 +40,12 @@ impl Store {
 
     /// Reads keys in order. Works on a clone, so that a long scan blocks nobody.
     pub fn scan(&self, space: Space, scan: &Scan) -> Page {
-        let state = self.state.read().clone();
-        state.scan(space, scan)
+        self.state().scan(space, scan)
+    }
+
+    /// The state as it is now. Watches already have every change that it shows.
+    pub fn state(&self) -> State {
+        self.state.read().clone()
     }
 
     /// The changes of keys that begin with `prefix`, starting with those after revision `from`.
@@ -115,8 +119,8 @@ impl Store {
         }
         let applied = state.revision().0;
         drop(unwritten);
-        drop(state);
         self.history.extend(events);
+        drop(state);
         self.applied.send_replace(applied);
         outcomes
     }
@@ -152,8 +156,8 @@ impl Store {
         self.unwritten.lock().clear();
         *state = (*image.0).clone();
         let revision = state.revision();
-        drop(state);
         self.history.restart_after(revision);
+        drop(state);
         self.applied.send_replace(revision.0);
     }
 }

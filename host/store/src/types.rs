@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A member's id within its group. Never reused for another data directory.
@@ -13,7 +14,18 @@ pub type MemberId = u64;
 ///
 /// Every change of one transaction has the same revision, and revisions only grow.
 #[derive(
-    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+    Debug,
+    Clone,
+    Copy,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
 )]
 #[serde(transparent)]
 pub struct Revision(pub u64);
@@ -114,6 +126,14 @@ pub enum Op {
     },
 }
 
+impl Op {
+    /// The key that it changes, if that is in this space.
+    pub fn key_in(&self, wanted: Space) -> Option<&Key> {
+        let (Self::Put { space, key, .. } | Self::Delete { space, key }) = self;
+        (*space == wanted).then_some(key)
+    }
+}
+
 /// Changes that happen together, at one revision, if every guard holds; otherwise none happens.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Txn {
@@ -173,7 +193,8 @@ impl Txn {
 }
 
 /// How fresh a read must be.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
 pub enum Consistency {
     /// Sees every write that was acknowledged before the read began, on any member. Costs a quorum
     /// check, shared by all reads that wait at the time.

@@ -140,15 +140,18 @@ impl Watch {
     /// member stops. Calling again does not help.
     pub async fn next(&mut self) -> Result<Event, WatchError> {
         loop {
-            if let Some(event) = self.read()? {
+            if let Some(event) = self.try_next()? {
                 return Ok(event);
             }
             self.ring.changed().await.map_err(|_| WatchError::Closed)?;
         }
     }
 
-    /// The next change, if there is one already.
-    fn read(&mut self) -> Result<Option<Event>, WatchError> {
+    /// The next change, if there is one already. The changes of one revision arrive together.
+    ///
+    /// # Errors
+    /// As [`Watch::next`].
+    pub fn try_next(&mut self) -> Result<Option<Event>, WatchError> {
         let ring = self.ring.borrow_and_update();
         if ring.closed {
             return Err(WatchError::Closed);

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use portolan_dns::{DomainName, Family};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::plan::{LineKey, SiteName};
@@ -13,7 +14,7 @@ use crate::plan::{LineKey, SiteName};
 pub type CallId = u64;
 
 /// Whether the group has a quorum.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Quorum {
     /// It has, and every voter takes part.

@@ -39,7 +39,8 @@ impl Provider for Rfc2136 {
             // No `atomic-zone`: if the server refuses changes together, they are sent in parts.
             features: Features::LINES | Features::ATOMIC_RRSET,
             max_values: MAX_VALUES,
-            changes_per_call: 1_000,
+            // In a large zone, PowerDNS can need more than the deadline of a call for 1,000.
+            changes_per_call: 250,
             ..Caps::of(record_types())
         }
     }

@@ -208,7 +208,7 @@ impl Place {
         let answered = self.outside(async || {
             let mut answered = BTreeSet::new();
             for route in routes() {
-                let (method, path) = (route.method.as_str(), with_names(route.template));
+                let (method, path) = (route.method.as_str(), with_names(&route.template));
                 let reply = client.send(method, &path, &[], "").await.unwrap();
                 if ![401, 403].contains(&reply.status) {
                     answered.insert(format!("{method} {}", route.template));

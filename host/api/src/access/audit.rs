@@ -2,16 +2,15 @@
 
 use axum::extract::State;
 use axum::response::sse::Event;
-use axum::response::{IntoResponse as _, Response};
-use futures_util::StreamExt as _;
 use http::HeaderMap;
+use portolan_access::{AuditEntry, AuditPage};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::Shared;
 use crate::ApiError;
-use crate::json::Json;
 use crate::params::Params;
-use crate::sse;
+use crate::sse::{self, Journal};
 
 /// How many entries an answer has, unless the client asks for another number.
 const USUAL: usize = 100;
@@ -19,11 +18,14 @@ const USUAL: usize = 100;
 const MOST: usize = 1_000;
 
 /// `?after=<id>&limit=100`, or `?watch`.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Wanted {
+    /// The id of the last entry that the client has.
     after: Option<String>,
+    /// The most entries, up to 1,000.
     limit: usize,
+    /// Whether to send each entry as it happens.
     #[serde(deserialize_with = "sse::flag")]
     watch: bool,
 }
@@ -44,17 +46,16 @@ pub(crate) async fn list(
     State(state): Shared,
     Params(wanted): Params<Wanted>,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> Result<Journal<AuditPage, AuditEntry>, ApiError> {
     let after = wanted.after.as_deref();
     if !wanted.watch {
         let page = state.access.audit(after, wanted.limit.clamp(1, MOST));
-        return Ok(Json(page.await?).into_response());
+        return Ok(Journal::list(page.await?));
     }
     let last = headers.get("last-event-id");
     let last = last.and_then(|id| id.to_str().ok());
     let entries = state.access.follow_audit(last.or(after)).await?;
-    Ok(sse::answer(entries.map(|entry| {
-        let sent = Event::default().id(&entry.id).event("request");
-        sent.json_data(&entry).unwrap_or_default()
-    })))
+    Ok(Journal::stream(entries, |entry| {
+        Event::default().id(&entry.id).event("request")
+    }))
 }

@@ -1,19 +1,18 @@
 //! The events of sites and lines, as a list or as a stream.
 
 use axum::extract::State;
-use axum::response::{IntoResponse as _, Response};
 use http::HeaderMap;
 use portolan_steering::SteeringEvent;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Shared;
 use crate::ApiError;
-use crate::json::Json;
 use crate::params::Params;
-use crate::sse::{self, Follow};
+use crate::sse::{self, Follow, Journal};
 
-#[derive(Serialize)]
-struct Events {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Events {
     events: Vec<SteeringEvent>,
 }
 
@@ -23,12 +22,12 @@ pub(crate) async fn events(
     State(state): Shared,
     Params(Follow { watch }): Params<Follow>,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> Result<Journal<Events, SteeringEvent>, ApiError> {
     if !watch {
         let events = state.steering.events().await?;
-        return Ok(Json(Events { events }).into_response());
+        return Ok(Journal::list(Events { events }));
     }
     let after = sse::last_event(&headers);
     let events = state.steering.follow_events(after).await?;
-    Ok(sse::stream(events))
+    Ok(Journal::stream(events, sse::head))
 }

@@ -1,17 +1,18 @@
 //! Services: `/api/v1/dns/services/…`.
 
 use axum::extract::State;
-use http::StatusCode;
-use portolan_steering::ServiceView;
+use axum::response::NoContent;
+use portolan_steering::{ServiceSpec, ServiceView};
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::Value;
 
+use super::bodies::{Patch, Unparsed};
 use super::{Document, Shared};
 use crate::ApiError;
 use crate::json::Json;
 use crate::params::{Expected, Names};
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Services {
     services: Vec<ServiceView>,
 }
@@ -42,7 +43,7 @@ pub(crate) async fn put(
     State(state): Shared,
     Names(name): Names,
     Expected(revision): Expected,
-    Json(body): Json<Value>,
+    Unparsed(body, _): Unparsed<ServiceSpec>,
 ) -> Result<Document<ServiceView>, ApiError> {
     let view = state.steering.put_service(&name, body, revision).await?;
     Ok(view.into())
@@ -53,7 +54,7 @@ pub(crate) async fn patch(
     State(state): Shared,
     Names(name): Names,
     Expected(revision): Expected,
-    Json(patch): Json<Value>,
+    Unparsed(patch, _): Unparsed<Patch<ServiceSpec>>,
 ) -> Result<Document<ServiceView>, ApiError> {
     let view = state.steering.patch_service(&name, patch, revision).await?;
     Ok(view.into())
@@ -64,7 +65,7 @@ pub(crate) async fn delete(
     State(state): Shared,
     Names(name): Names,
     Expected(revision): Expected,
-) -> Result<StatusCode, ApiError> {
+) -> Result<NoContent, ApiError> {
     state.steering.delete_service(&name, revision).await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(NoContent)
 }

@@ -1,17 +1,18 @@
 //! Sites: `/api/v1/dns/sites/…`.
 
 use axum::extract::State;
-use http::StatusCode;
-use portolan_steering::{SiteOrder, SiteView};
+use axum::response::NoContent;
+use portolan_steering::{SiteOrder, SiteSpec, SiteView};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
+use super::bodies::{Patch, Unparsed};
 use super::{Document, Force, Shared};
 use crate::ApiError;
 use crate::json::Json;
 use crate::params::{Expected, Names, Params};
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Sites {
     sites: Vec<SiteView>,
 }
@@ -42,7 +43,7 @@ pub(crate) async fn put(
     State(state): Shared,
     Names(code): Names,
     Expected(revision): Expected,
-    Json(body): Json<Value>,
+    Unparsed(body, _): Unparsed<SiteSpec>,
 ) -> Result<Document<SiteView>, ApiError> {
     let view = state.steering.put_site(&code, body, revision).await?;
     Ok(view.into())
@@ -53,7 +54,7 @@ pub(crate) async fn patch(
     State(state): Shared,
     Names(code): Names,
     Expected(revision): Expected,
-    Json(patch): Json<Value>,
+    Unparsed(patch, _): Unparsed<Patch<SiteSpec>>,
 ) -> Result<Document<SiteView>, ApiError> {
     let view = state.steering.patch_site(&code, patch, revision).await?;
     Ok(view.into())
@@ -65,19 +66,19 @@ pub(crate) async fn delete(
     Names(code): Names,
     Params(Force { force }): Params<Force>,
     Expected(revision): Expected,
-) -> Result<StatusCode, ApiError> {
+) -> Result<NoContent, ApiError> {
     state.steering.delete_site(&code, revision, force).await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(NoContent)
 }
 
 /// `?to=up` or `?to=down`: the state that a site is forced to.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Forced {
     to: Way,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum Way {
     Up,

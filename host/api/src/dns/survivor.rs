@@ -2,12 +2,14 @@
 
 use axum::extract::State;
 use portolan_steering::SurvivorView;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Shared;
 use crate::json::Json;
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "SurvivorZones")]
 pub(crate) struct Zones {
     zones: Vec<SurvivorView>,
 }

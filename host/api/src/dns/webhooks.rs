@@ -1,18 +1,19 @@
 //! Webhooks: `/api/v1/dns/webhooks/…`.
 
 use axum::extract::State;
-use http::StatusCode;
-use portolan_alerts::WebhookView;
+use axum::response::NoContent;
+use portolan_alerts::{WebhookSpec, WebhookView};
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::Value;
 
+use super::bodies::Unparsed;
 use super::{Document, Shared};
 use crate::ApiError;
 use crate::json::Json;
 use crate::params::{Expected, Names};
 use crate::trouble::Kind;
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Webhooks {
     webhooks: Vec<WebhookView>,
 }
@@ -37,7 +38,7 @@ pub(crate) async fn put(
     State(state): Shared,
     Names(name): Names,
     Expected(revision): Expected,
-    Json(body): Json<Value>,
+    Unparsed(body, _): Unparsed<WebhookSpec>,
 ) -> Result<Document<WebhookView>, ApiError> {
     let put = state
         .steering
@@ -51,14 +52,14 @@ pub(crate) async fn delete(
     State(state): Shared,
     Names(name): Names,
     Expected(revision): Expected,
-) -> Result<StatusCode, ApiError> {
+) -> Result<NoContent, ApiError> {
     state.steering.delete_webhook(&name, revision).await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(NoContent)
 }
 
 /// `POST /api/v1/dns/webhooks/{name}/test`: sends a test message. An error has the answer of the webhook's
 /// service.
-pub(crate) async fn test(State(state): Shared, Names(name): Names) -> Result<StatusCode, ApiError> {
+pub(crate) async fn test(State(state): Shared, Names(name): Names) -> Result<NoContent, ApiError> {
     state.steering.test_webhook(&name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(NoContent)
 }

@@ -1,23 +1,24 @@
 //! Namespaces and clusters.
 
 use axum::extract::State;
-use axum::response::Response;
 use portolan_engine::EngineKind;
 use portolan_shards::{NewCluster, NewNodes};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
-use super::envelope::{Body, NodesBody, One, Shared, as_400, created, data, done};
+use super::envelope::{Body, Data, Made, NodesBody, Shared, as_400, created, data, done};
+use super::wrapped::{Clusters, Namespaces, OneCluster};
 use crate::ApiError;
 use crate::params::{Names, Params};
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NamespaceBody {
     namespace: String,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ClusterBody {
     name: String,
@@ -28,6 +29,7 @@ pub(crate) struct ClusterBody {
     #[serde(default)]
     username: String,
     #[serde(default)]
+    #[schemars(with = "String")]
     password: Zeroizing<String>,
     /// If left out, it is detected from the nodes.
     #[serde(default)]
@@ -35,7 +37,7 @@ pub(crate) struct ClusterBody {
 }
 
 /// `?secrets=true` shows passwords, `?status=true` asks each node for its current state.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Look {
     secrets: bool,
@@ -44,7 +46,7 @@ pub(crate) struct Look {
 
 /// `?force=true` overwrites a node's topology, whatever its version; `?adopt=true` takes over the nodes'
 /// topology instead.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Sync {
     force: bool,
@@ -55,22 +57,22 @@ pub(crate) struct Sync {
 pub(crate) async fn create_namespace(
     State(state): Shared,
     Body(body): Body<NamespaceBody>,
-) -> Result<Response, ApiError> {
+) -> Result<Made, ApiError> {
     state.shards.create_namespace(&body.namespace).await?;
     Ok(created(None))
 }
 
 /// `GET /api/v1/namespaces`
-pub(crate) async fn namespaces(State(state): Shared) -> Result<Response, ApiError> {
+pub(crate) async fn namespaces(State(state): Shared) -> Result<Data<Namespaces>, ApiError> {
     let namespaces = state.shards.namespaces().await?;
-    Ok(data(One("namespaces", namespaces)))
+    Ok(data(Namespaces { namespaces }))
 }
 
 /// `DELETE /api/v1/namespaces/{namespace}`
 pub(crate) async fn delete_namespace(
     State(state): Shared,
     Names(namespace): Names,
-) -> Result<Response, ApiError> {
+) -> Result<Data, ApiError> {
     state.shards.delete_namespace(&namespace).await?;
     Ok(done(None))
 }
@@ -80,7 +82,7 @@ pub(crate) async fn create_cluster(
     State(state): Shared,
     Names(namespace): Names,
     Body(body): Body<ClusterBody>,
-) -> Result<Response, ApiError> {
+) -> Result<Made, ApiError> {
     let wanted = NewCluster {
         name: body.name,
         nodes: NewNodes {
@@ -99,9 +101,9 @@ pub(crate) async fn create_cluster(
 pub(crate) async fn clusters(
     State(state): Shared,
     Names(namespace): Names,
-) -> Result<Response, ApiError> {
+) -> Result<Data<Clusters>, ApiError> {
     let clusters = state.shards.clusters(&namespace).await?;
-    Ok(data(One("clusters", clusters)))
+    Ok(data(Clusters { clusters }))
 }
 
 /// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/import`
@@ -109,7 +111,7 @@ pub(crate) async fn import_cluster(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
     Body(body): Body<NodesBody>,
-) -> Result<Response, ApiError> {
+) -> Result<Made, ApiError> {
     let reached = state
         .shards
         .import_cluster(&namespace, &cluster, body.into())
@@ -122,7 +124,7 @@ pub(crate) async fn cluster(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
     Params(Look { secrets, status }): Params<Look>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<OneCluster>, ApiError> {
     let view = if status {
         state
             .shards
@@ -131,14 +133,14 @@ pub(crate) async fn cluster(
     } else {
         state.shards.cluster(&namespace, &cluster, secrets).await?
     };
-    Ok(data(One("cluster", view)))
+    Ok(data(OneCluster { cluster: view }))
 }
 
 /// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}`
 pub(crate) async fn delete_cluster(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
-) -> Result<Response, ApiError> {
+) -> Result<Data, ApiError> {
     state.shards.delete_cluster(&namespace, &cluster).await?;
     Ok(done(None))
 }
@@ -148,7 +150,7 @@ pub(crate) async fn sync(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
     Params(Sync { force, adopt }): Params<Sync>,
-) -> Result<Response, ApiError> {
+) -> Result<Data, ApiError> {
     let pushed = match (force, adopt) {
         (true, true) => {
             return Err(as_400(ApiError::invalid(

@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use axum::extract::{FromRequest, Request, State};
-use axum::response::Response;
 use http::StatusCode;
 use portolan_shards::{NewNodes, Push};
+use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::json::{self, Json};
+use crate::json::Json;
+use crate::openapi::{Argument, Operation};
+use crate::replies::Created;
 use crate::{ApiError, ApiState};
 
 pub(super) type Shared = State<Arc<ApiState>>;
@@ -36,40 +38,42 @@ pub(super) fn as_400(mut error: ApiError) -> ApiError {
     error
 }
 
-#[derive(Serialize)]
-struct Envelope<T> {
-    data: T,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pushed: Option<Push>,
-}
-
-/// `{"<name>": …}`: the object in which the contract wraps a value or a list.
-pub(super) struct One<T>(pub(super) &'static str, pub(super) T);
-
-impl<T: Serialize> Serialize for One<T> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map([(self.0, &self.1)])
+impl<T: JsonSchema> Argument for Body<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.takes::<T>();
     }
 }
 
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Envelope<T = &'static str> {
+    pub(super) data: T,
+    /// After a change of the topology: which nodes have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) pushed: Option<Push>,
+}
+
 /// `{"data":…}`, 200.
-pub(crate) fn data(data: impl Serialize) -> Response {
-    reply(StatusCode::OK, data, None)
+pub(crate) type Data<T = &'static str> = Json<Envelope<T>>;
+/// `{"data":"created"}`, 201.
+pub(super) type Made = Created<Envelope>;
+
+pub(crate) fn data<T>(data: T) -> Data<T> {
+    Json(Envelope { data, pushed: None })
 }
 
-pub(super) fn created(pushed: Option<Push>) -> Response {
-    reply(StatusCode::CREATED, "created", pushed)
+pub(super) fn created(pushed: Option<Push>) -> Made {
+    Created(Envelope {
+        data: "created",
+        pushed,
+    })
 }
 
-pub(super) fn done(pushed: Option<Push>) -> Response {
-    reply(StatusCode::OK, "ok", pushed)
+pub(super) fn done(pushed: Option<Push>) -> Data {
+    Json(Envelope { data: "ok", pushed })
 }
 
-pub(super) fn reply(status: StatusCode, data: impl Serialize, pushed: Option<Push>) -> Response {
-    json::answer(status, &Envelope { data, pushed })
-}
-
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodesBody {
     nodes: Vec<String>,
@@ -77,6 +81,7 @@ pub(crate) struct NodesBody {
     #[serde(default)]
     username: String,
     #[serde(default)]
+    #[schemars(with = "String")]
     password: Zeroizing<String>,
 }
 
@@ -91,7 +96,7 @@ impl From<NodesBody> for NewNodes {
 }
 
 /// `?secrets=true` shows passwords.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Reveal {
     pub(super) secrets: bool,

@@ -1,13 +1,14 @@
 //! The events of a cluster, as a list or as a stream.
 
 use axum::extract::State;
-use axum::response::Response;
 use http::HeaderMap;
+use portolan_shards::Event;
 
-use super::envelope::{One, Shared, data};
+use super::envelope::{Envelope, Shared, data};
+use super::wrapped::ClusterEvents;
 use crate::ApiError;
 use crate::params::{Names, Params};
-use crate::sse::{self, Follow};
+use crate::sse::{self, Follow, Journal};
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/events`; with `?watch=true` as server-sent events,
 /// starting after the one that `Last-Event-ID` names, or with the oldest that is kept.
@@ -16,13 +17,13 @@ pub(crate) async fn events(
     Names((namespace, cluster)): Names<(String, String)>,
     Params(Follow { watch }): Params<Follow>,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> Result<Journal<Envelope<ClusterEvents>, Event>, ApiError> {
     let shards = &state.shards;
     if !watch {
         let events = shards.events(&namespace, &cluster).await?;
-        return Ok(data(One("events", events)));
+        return Ok(Journal::list(data(ClusterEvents { events }).0));
     }
     let after = sse::last_event(&headers);
     let events = shards.follow_events(&namespace, &cluster, after).await?;
-    Ok(sse::stream(events))
+    Ok(Journal::stream(events, sse::head))
 }

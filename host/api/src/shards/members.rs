@@ -1,21 +1,23 @@
 //! The shards and nodes of a cluster, and which node of a shard is its master.
 
 use axum::extract::{Request, State};
-use axum::response::Response;
-use http::StatusCode;
 use portolan_engine::{NodeId, Role};
 use portolan_shards::NewNodes;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::envelope::{Body, NodesBody, One, Reveal, Shared, as_400, created, data, done, reply};
+use super::envelope::{
+    Body, Data, Envelope, Made, NodesBody, Reveal, Shared, as_400, created, data, done,
+};
+use super::wrapped::{AllShards, Nodes, OneShard};
 use crate::params::{Names, Params};
 use crate::{ApiError, json};
 
 /// Larger than any request for a failover.
 const FAILOVER_LIMIT: usize = 64 << 10;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeBody {
     addr: String,
@@ -25,6 +27,7 @@ pub(crate) struct NodeBody {
     #[serde(default)]
     username: String,
     #[serde(default)]
+    #[schemars(with = "String")]
     password: Zeroizing<String>,
 }
 
@@ -37,7 +40,7 @@ pub(crate) async fn create_shard(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
     Body(body): Body<NodesBody>,
-) -> Result<Response, ApiError> {
+) -> Result<Made, ApiError> {
     let pushed = state
         .shards
         .create_shard(&namespace, &cluster, body.into())
@@ -50,9 +53,11 @@ pub(crate) async fn shards(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
     Params(Reveal { secrets }): Params<Reveal>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<AllShards>, ApiError> {
     let view = state.shards.cluster(&namespace, &cluster, secrets).await?;
-    Ok(data(One("shards", view.shards)))
+    Ok(data(AllShards {
+        shards: view.shards,
+    }))
 }
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/shards/{shard}`
@@ -60,19 +65,19 @@ pub(crate) async fn shard(
     State(state): Shared,
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Params(Reveal { secrets }): Params<Reveal>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<OneShard>, ApiError> {
     let view = state
         .shards
         .shard(&namespace, &cluster, shard, secrets)
         .await?;
-    Ok(data(One("shard", view)))
+    Ok(data(OneShard { shard: view }))
 }
 
 /// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}/shards/{shard}`
 pub(crate) async fn delete_shard(
     State(state): Shared,
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
-) -> Result<Response, ApiError> {
+) -> Result<Data, ApiError> {
     let pushed = state
         .shards
         .delete_shard(&namespace, &cluster, shard)
@@ -85,7 +90,7 @@ pub(crate) async fn create_node(
     State(state): Shared,
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Body(body): Body<NodeBody>,
-) -> Result<Response, ApiError> {
+) -> Result<Made, ApiError> {
     let node = NewNodes {
         nodes: vec![body.addr],
         username: body.username,
@@ -103,19 +108,19 @@ pub(crate) async fn nodes(
     State(state): Shared,
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Params(Reveal { secrets }): Params<Reveal>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<Nodes>, ApiError> {
     let nodes = state
         .shards
         .nodes(&namespace, &cluster, shard, secrets)
         .await?;
-    Ok(data(One("nodes", nodes)))
+    Ok(data(Nodes { nodes }))
 }
 
 /// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}/shards/{shard}/nodes/{id}`
 pub(crate) async fn delete_node(
     State(state): Shared,
     Names((namespace, cluster, shard, id)): Names<(String, String, usize, String)>,
-) -> Result<Response, ApiError> {
+) -> Result<Data, ApiError> {
     let pushed = state
         .shards
         .delete_node(&namespace, &cluster, shard, &id)
@@ -123,7 +128,7 @@ pub(crate) async fn delete_node(
     Ok(done(Some(pushed)))
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AddressBody {
     addr: String,
@@ -134,7 +139,7 @@ pub(crate) async fn change_node(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, String)>,
     Body(body): Body<AddressBody>,
-) -> Result<Response, ApiError> {
+) -> Result<Data, ApiError> {
     let pushed = state
         .shards
         .readdress_node(&namespace, &cluster, &id, &body.addr)
@@ -142,16 +147,16 @@ pub(crate) async fn change_node(
     Ok(done(Some(pushed)))
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-struct FailoverBody {
+pub(crate) struct FailoverBody {
     /// Empty for the replica with the most recent data.
     preferred_node_id: String,
     force: bool,
 }
 
-#[derive(Serialize)]
-struct NewMaster {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct NewMaster {
     new_master_id: NodeId,
 }
 
@@ -161,7 +166,7 @@ pub(crate) async fn failover(
     State(state): Shared,
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> Result<Data<NewMaster>, ApiError> {
     let bytes = json::read(request, FAILOVER_LIMIT).await?;
     let body = if bytes.is_empty() {
         FailoverBody::default()
@@ -174,5 +179,8 @@ pub(crate) async fn failover(
         .fail_over(&namespace, &cluster, shard, preferred, body.force)
         .await?;
     let data = NewMaster { new_master_id };
-    Ok(reply(StatusCode::OK, data, Some(pushed)))
+    Ok(json::Json(Envelope {
+        data,
+        pushed: Some(pushed),
+    }))
 }

@@ -1,18 +1,19 @@
 //! Migrations of slots from one shard to another.
 
 use axum::extract::State;
-use axum::response::Response;
-use http::StatusCode;
 use portolan_engine::parse_ranges;
 use portolan_shards::JobAction;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::envelope::{Body, One, Shared, as_400, data};
+use super::envelope::{Body, Data, Shared, as_400, data};
+use super::wrapped::{Migrations, OneMigration};
+use crate::ApiError;
+use crate::json::Json;
 use crate::params::Names;
-use crate::{ApiError, json};
 
 /// `"slot"`: 123, "123", "1-9" or "1-9,12". `"slot_only"`: a bool or its text.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct MigrateBody {
     target: usize,
@@ -21,7 +22,7 @@ pub(crate) struct MigrateBody {
     slot_only: BoolOrText,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(
     untagged,
     expecting = "a slot from 0 to 16383, or ranges as text: \"1-9,12\""
@@ -31,14 +32,14 @@ enum NumberOrText {
     Text(String),
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "true, false, \"true\" or \"false\"")]
 enum BoolOrText {
     Bool(bool),
     Text(Truth),
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum Truth {
     True,
@@ -51,12 +52,18 @@ impl Default for BoolOrText {
     }
 }
 
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Queued {
+    data: &'static str,
+    migrations: Vec<u64>,
+}
+
 /// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/migrate`
 pub(crate) async fn migrate(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
     Body(body): Body<MigrateBody>,
-) -> Result<Response, ApiError> {
+) -> Result<Json<Queued>, ApiError> {
     let text = match body.slot {
         NumberOrText::Number(slot) => slot.to_string(),
         NumberOrText::Text(text) => text,
@@ -71,32 +78,27 @@ pub(crate) async fn migrate(
         .shards
         .migrate_slots(&namespace, &cluster, &ranges, body.target, slot_only)
         .await?;
-    #[derive(Serialize)]
-    struct Queued {
-        data: &'static str,
-        migrations: Vec<u64>,
-    }
     let queued = Queued {
         data: "ok",
         migrations,
     };
-    Ok(json::answer(StatusCode::OK, &queued))
+    Ok(Json(queued))
 }
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/migrations`
 pub(crate) async fn migrations(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<Migrations>, ApiError> {
     let jobs = state.shards.migrations(&namespace, &cluster).await?;
-    Ok(data(One("migrations", jobs)))
+    Ok(data(Migrations { migrations: jobs }))
 }
 
 /// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/migrations/{id}/{action}`
 pub(crate) async fn change_migration(
     State(state): Shared,
     Names((namespace, cluster, id, action)): Names<(String, String, u64, String)>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<OneMigration>, ApiError> {
     let action = match action.as_str() {
         "cancel" => JobAction::Cancel,
         "pause" => JobAction::Pause,
@@ -112,5 +114,5 @@ pub(crate) async fn change_migration(
         .shards
         .change_migration(&namespace, &cluster, id, action)
         .await?;
-    Ok(data(One("migration", job)))
+    Ok(data(OneMigration { migration: job }))
 }

@@ -1,20 +1,22 @@
 //! Plans, which policies propose for a cluster, and their application.
 
 use axum::extract::State;
-use axum::response::Response;
-use http::StatusCode;
 use portolan_shards::{Automatic, Budget, PlanView, Request, Trigger};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::envelope::{Body, One, Shared, data, done};
+use super::envelope::{Body, Data, Shared, data, done};
+use super::wrapped::{Automation, Explained, OnePlan, Plans};
+use crate::ApiError;
+use crate::json::Json;
 use crate::params::Names;
-use crate::{ApiError, json};
+use crate::replies::Created;
 
 /// More moves than in any plan that a person reads.
 const MAX_MOVES: u32 = 256;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RebalanceBody {
     #[serde(default = "even_slots")]
@@ -54,8 +56,9 @@ fn all_slots() -> u32 {
     portolan_engine::SLOTS.into()
 }
 
-#[derive(Default, Clone, Copy, Deserialize)]
+#[derive(Default, Clone, Copy, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "Trigger")]
 enum Why {
     #[default]
     Manual,
@@ -77,20 +80,19 @@ impl From<Why> for Trigger {
     }
 }
 
-#[derive(Serialize)]
-struct Planned {
-    data: One<PlanView>,
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Planned {
+    data: OnePlan,
     /// The ids of the migrations that carry out the plan.
     migrations: Vec<u64>,
 }
 
-fn planned(status: StatusCode, plan: PlanView) -> Response {
+fn planned(plan: PlanView) -> Planned {
     let migrations = plan.moves.iter().filter_map(|step| step.planned.migration);
-    let planned = Planned {
+    Planned {
         migrations: migrations.collect(),
-        data: One("plan", plan),
-    };
-    json::answer(status, &planned)
+        data: OnePlan { plan },
+    }
 }
 
 /// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/rebalance`: asks a policy for a plan.
@@ -98,7 +100,7 @@ pub(crate) async fn rebalance(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
     Body(body): Body<RebalanceBody>,
-) -> Result<Response, ApiError> {
+) -> Result<Created<Planned>, ApiError> {
     let request = Request {
         policy: body.policy,
         settings: body.settings,
@@ -113,52 +115,52 @@ pub(crate) async fn rebalance(
         .shards
         .rebalance(&namespace, &cluster, request, !body.dry_run)
         .await?;
-    Ok(planned(StatusCode::CREATED, plan))
+    Ok(Created(planned(plan)))
 }
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/plans`
 pub(crate) async fn plans(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<Plans>, ApiError> {
     let plans = state.shards.plans(&namespace, &cluster).await?;
-    Ok(data(One("plans", plans)))
+    Ok(data(Plans { plans }))
 }
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/plans/{id}`
 pub(crate) async fn plan(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, u64)>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<OnePlan>, ApiError> {
     let plan = state.shards.plan(&namespace, &cluster, id).await?;
-    Ok(data(One("plan", plan)))
+    Ok(data(OnePlan { plan }))
 }
 
 /// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/plans/{id}/apply`
 pub(crate) async fn apply(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, u64)>,
-) -> Result<Response, ApiError> {
+) -> Result<Json<Planned>, ApiError> {
     let plan = state.shards.apply_plan(&namespace, &cluster, id).await?;
-    Ok(planned(StatusCode::OK, plan))
+    Ok(Json(planned(plan)))
 }
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/plans/{id}/explain`
 pub(crate) async fn explain(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, u64)>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<Explained>, ApiError> {
     let explanation = state.shards.explain_plan(&namespace, &cluster, id).await?;
-    Ok(data(One("explanation", explanation)))
+    Ok(data(Explained { explanation }))
 }
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`: null where it is off.
 pub(crate) async fn automatic(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<Automation>, ApiError> {
     let automatic = state.shards.automatic(&namespace, &cluster).await?;
-    Ok(data(One("automatic", automatic)))
+    Ok(data(Automation { automatic }))
 }
 
 /// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`
@@ -166,19 +168,20 @@ pub(crate) async fn put_automatic(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
     Body(automatic): Body<Automatic>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<Automation>, ApiError> {
+    let automatic = Some(automatic);
     state
         .shards
-        .set_automatic(&namespace, &cluster, Some(automatic.clone()))
+        .set_automatic(&namespace, &cluster, automatic.clone())
         .await?;
-    Ok(data(One("automatic", automatic)))
+    Ok(data(Automation { automatic }))
 }
 
 /// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`
 pub(crate) async fn delete_automatic(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
-) -> Result<Response, ApiError> {
+) -> Result<Data, ApiError> {
     state
         .shards
         .set_automatic(&namespace, &cluster, None)

@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use axum::response::Response;
 use portolan_shards::{ClusterSettings, ShardsOptions};
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use zeroize::Zeroizing;
 
-use super::envelope::{Body, One, Shared, data, done};
+use super::envelope::{Body, Data, Shared, data, done};
+use super::wrapped::ShardTraits;
 use crate::ApiError;
 use crate::params::Names;
 
-#[derive(Serialize)]
-struct Settings {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Settings {
     settings: ClusterSettings,
     /// The cluster's settings, completed by the daemon's options.
     effective: ShardsOptions,
@@ -23,7 +24,7 @@ struct Settings {
 pub(crate) async fn settings(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<Settings>, ApiError> {
     let (settings, effective) = state.shards.settings(&namespace, &cluster).await?;
     Ok(data(Settings {
         settings,
@@ -37,7 +38,7 @@ pub(crate) async fn put_settings(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
     Body(settings): Body<ClusterSettings>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<Settings>, ApiError> {
     let effective = state
         .shards
         .set_settings(&namespace, &cluster, settings.clone())
@@ -48,9 +49,10 @@ pub(crate) async fn put_settings(
     }))
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct PasswordBody {
+    #[schemars(with = "String")]
     password: Zeroizing<String>,
     /// If left out, the user stays the same.
     #[serde(default)]
@@ -63,7 +65,7 @@ pub(crate) async fn put_password(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
     Body(body): Body<PasswordBody>,
-) -> Result<Response, ApiError> {
+) -> Result<Data, ApiError> {
     state
         .shards
         .set_password(
@@ -77,7 +79,7 @@ pub(crate) async fn put_password(
 }
 
 /// Fields that are left out stay the same; `"zone": null` removes the zone.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[derive(Default)]
 pub(crate) struct TraitsBody {
@@ -98,7 +100,7 @@ pub(crate) async fn change_shard(
     State(state): Shared,
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Body(body): Body<TraitsBody>,
-) -> Result<Response, ApiError> {
+) -> Result<Data<ShardTraits>, ApiError> {
     let traits = state
         .shards
         .change_traits(&namespace, &cluster, shard, |traits| {
@@ -116,5 +118,5 @@ pub(crate) async fn change_shard(
             }
         })
         .await?;
-    Ok(data(One("shard", traits)))
+    Ok(data(ShardTraits { shard: traits }))
 }

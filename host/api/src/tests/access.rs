@@ -31,6 +31,18 @@ GET    /raft/peer                                             - metrics reader o
 POST   /write                                                 operator admin
 POST   /read                                                  operator admin
 GET    /read-all                                              operator admin
+GET    /openapi.json                                          - metrics reader operator admin
+GET    /api/v1/kv                                             operator admin
+GET    /api/v1/kv/{key}                                       operator admin
+PUT    /api/v1/kv/{key}                                       operator admin
+DELETE /api/v1/kv/{key}                                       operator admin
+POST   /api/v1/kv/txn                                         operator admin
+GET    /api/v1/kv/watch                                       operator admin
+GET    /api/v1/leases                                         operator admin
+POST   /api/v1/leases                                         operator admin
+GET    /api/v1/leases/{id}                                    operator admin
+DELETE /api/v1/leases/{id}                                    operator admin
+POST   /api/v1/leases/{id}/keep-alive                         operator admin
 POST   /add-learner                                           admin
 POST   /change-membership                                     admin
 GET    /api/v1/raft/peers                                     reader operator admin
@@ -157,7 +169,7 @@ const PARAMETERS: [(&str, &str); 10] = [
 ];
 
 impl Daemon {
-    async fn token(&self, name: &str, role: &str) -> String {
+    pub(super) async fn token(&self, name: &str, role: &str) -> String {
         let new = NewToken {
             name: name.to_owned(),
             role: role.to_owned(),
@@ -168,7 +180,7 @@ impl Daemon {
         token.unwrap().expose().to_owned()
     }
 
-    async fn with(&self, token: &str, method: &str, path: &str, body: &str) -> Response {
+    pub(super) async fn with(&self, token: &str, method: &str, path: &str, body: &str) -> Response {
         let mut request = Request::builder().method(method).uri(path);
         if !token.is_empty() {
             request = request.header("authorization", format!("Bearer {token}"));
@@ -177,7 +189,7 @@ impl Daemon {
         self.send(request).await
     }
 
-    async fn status(&self, token: &str, method: &str, path: &str, body: &str) -> u16 {
+    pub(super) async fn status(&self, token: &str, method: &str, path: &str, body: &str) -> u16 {
         self.with(token, method, path, body).await.status().as_u16()
     }
 }
@@ -248,10 +260,10 @@ fn what_changes_something_is_a_write_and_the_rest_reads() {
         verb,
     } in routes()
     {
-        let reads = method == Method::GET || ["/read", "/v1/getClusterInfo"].contains(&template);
+        let reads = method == Method::GET || ["/read", "/v1/getClusterInfo"].contains(&&*template);
         assert_eq!(verb == Verb::Read, reads, "{method} {template}");
         // A new member has no token yet: its request has a secret of its own.
-        let has_secret = ["/api/v1/members/join", "/api/v1/members/welcome"].contains(&template);
+        let has_secret = ["/api/v1/members/join", "/api/v1/members/welcome"].contains(&&*template);
         let is_native = template.starts_with("/api/");
         assert_eq!(
             has_secret,

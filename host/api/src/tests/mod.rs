@@ -29,7 +29,9 @@ mod access;
 mod backup;
 mod contract;
 mod dns;
+mod keys;
 mod nodes;
+mod openapi;
 mod secure;
 mod server;
 mod strangers;
@@ -132,6 +134,7 @@ impl Daemon {
                 member.clone(),
                 vec!["portolan.example".parse().unwrap()],
             )),
+            kv: portolan_kv::Kv::new(member.clone(), &registry).unwrap(),
             backups: Backups::new(member.clone(), BackupOptions::default(), &registry).unwrap(),
             keyring: Keyring::new(member.clone(), Vec::new(), KeyOptions::default()),
             member: member.clone(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_consensus::{GroupView, MemberId, MemberView, WorkerView};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::plugins::PluginFact;
@@ -138,7 +139,7 @@ fn is_heard(view: &GroupView, member: &MemberView) -> bool {
 }
 
 /// What a member does in the group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum MemberRole {
     /// A voter that leads.
@@ -158,7 +159,8 @@ impl MemberRole {
 }
 
 /// A member, as the status shows it.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Member")]
 pub(crate) struct Row {
     id: MemberId,
     address: String,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use portolan_consensus::MemberId;
 use portolan_sandbox::{PluginState, PluginStatus};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::group::Reports;
@@ -153,7 +154,7 @@ pub(crate) fn held(members: &BTreeMap<MemberId, &[PluginFact]>) -> Vec<Trouble> 
 }
 
 /// What another member runs under the name of a plugin.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub(crate) struct Elsewhere {
     member: MemberId,
     /// None if it runs no version.

@@ -18,6 +18,7 @@ mod secret;
 mod standby;
 
 use portolan_store::{ClusterId, Incarnation, MemberId};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -37,7 +38,7 @@ pub const WELCOME_PATH: &str = "/api/v1/members/welcome";
 
 /// The request of a daemon that was invited. The daemon and the group may be of different releases, so unknown
 /// fields are ignored, here and in the answer.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Application {
     /// The invitation's secret.
     secret: Secret,
@@ -52,12 +53,14 @@ pub struct Application {
 }
 
 /// What a new member needs to know of its group.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Admission {
     id: MemberId,
     cluster: ClusterId,
     /// The cluster key, as in `cluster.key`.
+    #[schemars(with = "String")]
     key: Zeroizing<String>,
+    #[schemars(with = "serde_json::Map<String, serde_json::Value>")]
     authorities: Authorities,
     /// Whether the member stays a learner.
     learner: bool,

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use portolan_store::MemberId;
 use portolan_tls::Fingerprint;
+use schemars::JsonSchema;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +20,7 @@ use crate::tls::error::TrustError;
 use crate::tls::files::{read, write};
 
 /// A group's call to a standby.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Welcoming {
     /// The secret in the standby's code.
     secret: Secret,

@@ -343,7 +343,9 @@ impl Connection {
             addr: self.addr.clone(),
             reason,
         };
-        let body = postcard::to_stdvec(message).map_err(|error| not_sent(error.to_string()))?;
+        let mut body = postcard::to_stdvec(message).map_err(|error| not_sent(error.to_string()))?;
+        // Members that know no traces ignore what follows a message.
+        body.extend(portolan_trace::traceparent().unwrap_or_default().bytes());
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let frame = Frame {
             id,

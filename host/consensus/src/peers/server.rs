@@ -16,6 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::{Mutex, mpsc};
 use tokio_rustls::server::TlsStream;
+use tracing::Instrument as _;
 
 use super::answer::encode;
 use super::frame::{Direction, Frame, buffered, write_queue};
@@ -229,8 +230,11 @@ fn unknown(kind: u8) -> Bytes {
 }
 
 async fn reply<M: Message>(frame: &Frame, handle: impl AsyncFnOnce(M) -> Answer<M>) -> Bytes {
-    match postcard::from_bytes(&frame.body) {
-        Ok(message) => encode(handle(message).await),
+    match postcard::take_from_bytes(&frame.body) {
+        Ok((message, traceparent)) => {
+            let span = portolan_trace::answer(M::NAME, traceparent);
+            encode(handle(message).instrument(span).await)
+        }
         Err(_) => unknown(frame.kind),
     }
 }

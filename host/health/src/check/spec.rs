@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::pace::Pace;
@@ -13,7 +14,7 @@ use super::wire::CheckSpec;
 /// of a service.
 ///
 /// Deserializing it checks its shape, and [`Check::validate`] its numbers and texts.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "CheckSpec", into = "CheckSpec")]
 pub struct Check {
     /// What is asked.
@@ -70,7 +71,7 @@ pub struct HttpQuestion {
 }
 
 /// The method of a request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Method {
     /// The answer has a body.

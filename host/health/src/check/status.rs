@@ -3,10 +3,11 @@
 use std::fmt;
 use std::str::FromStr;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// One status or a range of them: `301`, `200-299`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "Written", into = "String")]
 pub struct StatusRange {
     first: u16,
@@ -14,11 +15,12 @@ pub struct StatusRange {
 }
 
 /// The forms in which an operator may write it.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(
     untagged,
     expecting = "not a status; write \"200-299\", \"301\" or 301"
 )]
+#[schemars(inline)]
 enum Written {
     Number(u16),
     Text(String),

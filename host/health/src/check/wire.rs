@@ -1,5 +1,6 @@
 //! The JSON of a check: one flat object, whose `type` decides which fields it may have.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::pace::Pace;
@@ -10,7 +11,7 @@ const HTTP_PORT: u16 = 80;
 const HTTPS_PORT: u16 = 443;
 
 /// The fields of all types. Flat and optional, so that an error names the wrong field by its path.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct CheckSpec {
     #[serde(rename = "type")]
@@ -51,8 +52,9 @@ pub(super) struct CheckSpec {
     stable_ms: Option<u64>,
 }
 
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "CheckKind")]
 enum Kind {
     Http,
     Https,

@@ -6,6 +6,7 @@ use std::net::Ipv6Addr;
 
 use hickory_proto::rr::Name;
 use portolan_dns::Family;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use url::Url;
 
@@ -27,7 +28,7 @@ const DNS_PORT: u16 = 53;
 ///
 /// Each method takes `"allow_private": true`. Then addresses that are not global count too, and sources may
 /// have such addresses themselves. This is for private networks and tests.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "method", rename_all = "lowercase")]
 pub enum Detection {
     /// An address of one of the member's network interfaces.
@@ -45,7 +46,7 @@ pub enum Detection {
 /// Only addresses count that are global, and not temporary (RFC 8981), deprecated, tentative or duplicate.
 /// They are sorted by their last 64 bits first, so that a new prefix from the provider does not change their
 /// order.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ByInterface {
     /// The interface's name.
@@ -71,7 +72,7 @@ pub struct ByInterface {
 /// The pages are asked two at a time, only over the family, until two agree. A page counts if it contains
 /// exactly one address. Plain `http` is allowed: an attacker on the way would have to change two answers in
 /// the same way.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BySources {
     /// The pages. Defaults to a list of well-known ones.
@@ -83,7 +84,7 @@ pub struct BySources {
 }
 
 /// `{"method": "dns", "resolvers": [{"server": "resolver1.opendns.com", "name": "myip.opendns.com"}]}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ByDns {
     /// The name servers. Defaults to those of OpenDNS, Google and Akamai.
@@ -95,7 +96,7 @@ pub struct ByDns {
 }
 
 /// A name server that answers with the client's address, and the query for it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reflector {
     /// A host, or a host and port: `resolver1.opendns.com`, `192.0.2.1:5353`, `[2001:db8::1]:53`.
@@ -108,7 +109,7 @@ pub struct Reflector {
 }
 
 /// The type of the record in which a reflector answers.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum AddressRecord {
     /// A or AAAA, depending on the family.
@@ -119,7 +120,7 @@ pub enum AddressRecord {
 }
 
 /// `{"method": "command", "command": "router-address"}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ByCommand {
     /// The name of a command that the member's configuration enables. The environment variable

@@ -6,6 +6,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::CallSite;
@@ -15,7 +16,7 @@ const LINES: usize = 250;
 const LONGEST: usize = 2_500;
 
 /// A line that a plugin has logged or printed, or the reason why a call of it was ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LogLine {
     /// Microseconds since 1970. Each line of a plugin on a member has a larger number than the one before it.
     pub at_us: u64,

@@ -6,13 +6,14 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::files::{File, Loaded};
 use crate::{CredentialAsk, HostGrant, LastFailure, Limits, LoadError, Plugin, PluginKind};
 
 /// One file of the plugin directory and its state, or a version that runs without a file there.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct PluginStatus {
     /// The plugin's name; the file's name if no manifest could be read.
     pub name: String,
@@ -58,7 +59,7 @@ pub struct PluginStatus {
 }
 
 /// Whether a plugin runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum PluginState {
     /// It runs.
@@ -76,7 +77,7 @@ pub enum PluginState {
 }
 
 /// What a manifest requests.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Asks {
     /// The hosts.
     pub hosts: Vec<HostGrant>,
@@ -87,7 +88,7 @@ pub struct Asks {
 }
 
 /// A function of a plugin that is not called for a binding at the moment.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct BreakerStatus {
     /// The binding's name.
     pub binding: String,

@@ -1,5 +1,6 @@
 //! Plans as users see them, with explanations.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -8,7 +9,7 @@ use crate::migration::Migrations;
 use crate::model::Cluster;
 
 /// A plan as users see it: shards also have their place in the list.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct PlanView {
     /// Its id.
     pub id: u64,
@@ -39,7 +40,7 @@ pub struct PlanView {
 }
 
 /// A move as users see it.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct MoveView {
     /// The place of the shard that owns the slots; none if it no longer exists.
     pub from: Option<usize>,
@@ -51,7 +52,7 @@ pub struct MoveView {
 }
 
 /// A rejected move as users see it.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct RejectedView {
     /// The place of the shard that owns the slots; none if it no longer exists.
     pub from: Option<usize>,
@@ -93,7 +94,7 @@ impl PlanView {
 }
 
 /// The explanation of a plan, in sentences.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Explanation {
     /// The summary.
     pub summary: String,

@@ -7,6 +7,7 @@ use portolan_engine::{
     EngineKind, Member, NodeAddr, NodeError, NodeId, Past, Pushed, Role, SlotRange, SlotSet,
     Strayed, Topology,
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::ShardsError;
@@ -18,7 +19,7 @@ use crate::names::Place;
 use crate::shards::Shards;
 
 /// The result of pushing a topology to nodes.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Push {
     /// The version that was pushed.
     pub version: u64,
@@ -29,7 +30,7 @@ pub struct Push {
 }
 
 /// A node that did not get the topology.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Unreached {
     /// Its address.
     pub addr: NodeAddr,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use portolan_consensus::Consistency;
 use portolan_dns::{DnsProvider as _, ProviderError, ZoneName, all_zones};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{binding_name, no_binding};
@@ -11,7 +12,7 @@ use crate::error::SteeringError;
 use crate::steering::Steering;
 
 /// The zones of an account, compared with those of its binding.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct AccountZones {
     /// The zones of the binding that the account has.
     pub served: Vec<ZoneName>,

@@ -7,15 +7,16 @@ use portolan_dns::{
     BindingName, DomainName, LineCode, RecordKey, RecordType, RecordValue, SetId, Ttl, Wanted,
     ZoneName, cannot_coexist, canonical,
 };
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::value::ValueSpec;
 use crate::error::SteeringError;
 
-/// The body of a request.
-#[derive(Debug, Deserialize)]
+/// All desired record sets of a zone, as a request gives them.
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct RecordsSpec {
+pub struct RecordsSpec {
     /// Optional. It is accepted so that the JSON of an answer can be sent back.
     #[serde(default)]
     pub(super) zone: Option<ZoneName>,
@@ -25,7 +26,7 @@ pub(super) struct RecordsSpec {
     pub(super) records: Vec<RecordSpec>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RecordSpec {
     name: String,
@@ -107,7 +108,13 @@ impl RecordSpec {
         for (index, ValueSpec(mut value)) in self.values.into_iter().enumerate() {
             let at = || format!("values[{index}]");
             let content = in_zone(&self.rtype, &value.content, zone);
+            let written = content.len();
             value.content = canonical(&self.rtype, &content).map_err(|why| (at(), why))?;
+            if value.content.len() > written {
+                // An answer can always be sent back, though escapes make it longer.
+                let again = canonical(&self.rtype, &value.content);
+                again.map_err(|why| (at(), format!("{why}, with its escapes")))?;
+            }
             let before = values
                 .iter()
                 .position(|other| other.content == value.content);
@@ -164,14 +171,19 @@ const OF_HOSTS: [&str; 9] = [
     "AFSDB", "ALIAS", "CNAME", "DNAME", "KX", "MX", "NS", "PTR", "SRV",
 ];
 
+/// The host name at the end of a value, if it has no dot.
+fn relative_host<'a>(rtype: &RecordType, content: &'a str) -> Option<&'a str> {
+    let host = content.rsplit([' ', '\t']).next()?;
+    (!host.is_empty() && !host.contains('.') && OF_HOSTS.contains(&rtype.as_str())).then_some(host)
+}
+
 /// Completes a host name of one label with the zone, as a zone file does: `5 mx` means `5 mx.example.com`. A
 /// name with a dot in it or at its end is absolute.
 fn in_zone<'a>(rtype: &RecordType, content: &'a str, zone: &ZoneName) -> Cow<'a, str> {
     let written = content.trim_end();
-    let host = written.rsplit([' ', '\t']).next().unwrap_or_default();
-    if host.is_empty() || host.contains('.') || !OF_HOSTS.contains(&rtype.as_str()) {
+    let Some(host) = relative_host(rtype, written) else {
         return content.into();
-    }
+    };
     match written.strip_suffix('@') {
         Some(before) if host == "@" => format!("{before}{zone}").into(),
         _ => format!("{written}.{zone}").into(),
@@ -179,7 +191,12 @@ fn in_zone<'a>(rtype: &RecordType, content: &'a str, zone: &ZoneName) -> Cow<'a,
 }
 
 impl From<Wanted> for RecordSpec {
-    fn from(wanted: Wanted) -> Self {
+    fn from(mut wanted: Wanted) -> Self {
+        for value in &mut wanted.values {
+            if relative_host(&wanted.key.rtype, &value.content).is_some() {
+                value.content.push('.');
+            }
+        }
         let RecordKey {
             name,
             rtype,
@@ -211,6 +228,28 @@ mod tests {
         let zone = ZoneName::parse("example.com").unwrap();
         let spec: RecordsSpec = input::parse(json!({ "records": records }))?;
         check(&zone, spec.records)
+    }
+
+    #[test]
+    fn what_is_accepted_can_be_sent_back_unchanged() {
+        let zone = ZoneName::parse("example.com").unwrap();
+        let accept = |rtype: &str, value: &str| {
+            let record = json!({"name": "a", "type": rtype, "ttl": 60, "values": [value]});
+            check(&zone, vec![input::parse(record).unwrap()])
+        };
+        for (rtype, value) in [
+            ("MX", "0 localhost."),
+            ("MX", "0 ."),
+            ("CNAME", "www"),
+            ("TXT", "é"),
+        ] {
+            let wanted = accept(rtype, value).unwrap();
+            assert_eq!(
+                check(&zone, vec![wanted[0].clone().into()]).unwrap(),
+                wanted
+            );
+        }
+        assert!(accept("TXT", &"é".repeat(1_500)).is_err());
     }
 
     #[test]

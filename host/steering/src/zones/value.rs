@@ -3,12 +3,33 @@
 use std::fmt;
 
 use portolan_dns::RecordValue;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A value: its content alone, or an object that also has a weight and says whether it is enabled.
-#[derive(Debug)]
+#[derive(Debug, JsonSchema)]
+#[schemars(schema_with = "text_or_full")]
 pub(super) struct ValueSpec(pub(super) RecordValue);
+
+#[derive(Deserialize, JsonSchema)]
+#[schemars(inline)]
+#[serde(deny_unknown_fields)]
+struct Full {
+    content: String,
+    #[serde(default)]
+    weight: Option<u32>,
+    #[serde(default = "enabled")]
+    enabled: bool,
+}
+
+fn enabled() -> bool {
+    true
+}
+
+fn text_or_full(generator: &mut SchemaGenerator) -> Schema {
+    json_schema!({"anyOf": [{"type": "string"}, generator.subschema_for::<Full>()]})
+}
 
 impl Serialize for ValueSpec {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -25,18 +46,6 @@ impl Serialize for ValueSpec {
 
 impl<'de> Deserialize<'de> for ValueSpec {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        #[derive(Deserialize)]
-        #[serde(deny_unknown_fields)]
-        struct Full {
-            content: String,
-            #[serde(default)]
-            weight: Option<u32>,
-            #[serde(default = "enabled")]
-            enabled: bool,
-        }
-        fn enabled() -> bool {
-            true
-        }
         struct Either;
         impl<'de> Visitor<'de> for Either {
             type Value = ValueSpec;

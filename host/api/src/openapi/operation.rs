@@ -1,0 +1,269 @@
+//! The description of one method of one route.
+
+use std::collections::BTreeSet;
+
+use http::{Method, StatusCode};
+use portolan_access::{Scope, Verb};
+use schemars::JsonSchema;
+use serde_json::{Value, json};
+
+use super::schemas::Schemas;
+
+const JSON: &str = "application/json";
+
+/// What each parameter of a path is, by the segment before it, with an example in JSON.
+#[rustfmt::skip]
+const PATH_PARAMETERS: &[(&str, &str, &str)] = &[
+    ("kv", "The key, percent-encoded. It may have slashes.", r#""greeting""#),
+    ("leases", "The lease's id.", r#""5f0c1d2e3a4b6978""#),
+    ("members", "The member's id.", "2"),
+    ("plugins", "The plugin's name.", r#""even-slots""#),
+    ("tokens", "The token's name.", r#""ci""#),
+    ("roles", "The role's name.", r#""shop""#),
+    ("providers", "The name of the account at a provider.", r#""home""#),
+    ("zones", "The zone's name.", r#""example.test""#),
+    ("sites", "The site's code.", r#""sh""#),
+    ("services", "The service's name.", r#""shop""#),
+    ("webhooks", "The webhook's name.", r#""oncall""#),
+    ("namespaces", "The namespace's name.", r#""shop""#),
+    ("clusters", "The cluster's name.", r#""cache""#),
+    ("shards", "The shard's index, from 0 on.", "0"),
+    ("nodes", "The node's id.", r#""07c37dfeb235213a872192d90877d0cd55635b91""#),
+    ("plans", "The plan's id.", "0"),
+    ("migrations", "The migration's id.", "0"),
+    ("{id}", "`cancel`, `pause` or `resume`.", r#""pause""#),
+];
+
+/// What the names after a segment look like.
+fn pattern(before: &str) -> Option<&'static str> {
+    match before {
+        "namespaces" | "clusters" => Some("^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,127}$"),
+        "sites" => Some("^[A-Za-z0-9]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?$"),
+        "nodes" => Some("^[A-Za-z0-9]{40}$"),
+        "{id}" => Some("^(cancel|pause|resume)$"),
+        _ => None,
+    }
+}
+
+/// One method of a route.
+pub(crate) struct Endpoint {
+    pub(crate) method: Method,
+    pub(crate) verb: Verb,
+    /// A few words, which also make its id. Generated clients name their functions by that.
+    pub(crate) summary: &'static str,
+    pub(crate) descriptions: Vec<fn(&mut Operation<'_>)>,
+    /// A body that works.
+    pub(crate) example: Option<Value>,
+}
+
+impl Endpoint {
+    /// `delete_key` for "Delete a key".
+    pub(crate) fn id(&self) -> String {
+        let summary = self.summary.to_lowercase();
+        let words = summary
+            .split(' ')
+            .filter(|word| !["a", "an", "the"].contains(word));
+        Vec::from_iter(words).join("_")
+    }
+}
+
+/// An operation while it is being described.
+pub(crate) struct Operation<'a> {
+    pub(crate) schemas: &'a mut Schemas,
+    template: &'a str,
+    json: Value,
+    parameters: Vec<Value>,
+    failures: BTreeSet<u16>,
+}
+
+impl<'a> Operation<'a> {
+    /// The operation's object, and the statuses with which it can fail.
+    pub(super) fn of(
+        template: &'a str,
+        scope: Scope,
+        endpoint: &Endpoint,
+        schemas: &'a mut Schemas,
+    ) -> (Value, BTreeSet<u16>) {
+        let mut operation = Self {
+            schemas,
+            template,
+            json: json!({"operationId": endpoint.id(), "summary": endpoint.summary}),
+            parameters: Vec::new(),
+            // Any request can meet a member that is starting, overloaded, stuck or removed.
+            failures: BTreeSet::from([400, 410, 429, 500, 503, 504]),
+        };
+        operation.guarded(scope, endpoint.verb);
+        for describe in &endpoint.descriptions {
+            describe(&mut operation);
+        }
+        let Self {
+            mut json,
+            parameters,
+            failures,
+            ..
+        } = operation;
+        if let Some(example) = &endpoint.example
+            && let Some(Value::Object(content)) = json.pointer_mut("/requestBody/content")
+        {
+            content
+                .values_mut()
+                .for_each(|media| media["example"] = example.clone());
+        }
+        if !parameters.is_empty() {
+            json["parameters"] = parameters.into();
+        }
+        (json, failures)
+    }
+
+    fn guarded(&mut self, scope: Scope, verb: Verb) {
+        if scope != Scope::Public {
+            self.fails(&[403, 421, 502]);
+        }
+        if !matches!(scope, Scope::Public | Scope::Peers) {
+            self.fails(&[401]);
+            self.json["security"] = json!([{"token": []}]);
+        }
+        if Scope::GRANTABLE.contains(&scope) {
+            self.json["description"] = format!("The role must allow `{scope}:{verb}`.").into();
+        }
+        if verb == Verb::Write {
+            self.fails(&[403, 404, 409, 413, 422, 507]);
+        }
+        if (scope, verb) == (Scope::Members, Verb::Write) {
+            self.fails(&[412]);
+        }
+    }
+
+    /// It can also fail with these statuses.
+    pub(crate) fn fails(&mut self, statuses: &[u16]) {
+        self.failures.extend(statuses);
+    }
+
+    /// The parameters of its path are `T`, which is a tuple if there are several.
+    pub(crate) fn path<T: JsonSchema>(&mut self) {
+        self.fails(&[404, 413, 422]);
+        let schema = self.schemas.parts_of::<T>();
+        let schemas = schema["prefixItems"].as_array().cloned();
+        let segments = self.template.split('/');
+        let pairs = segments.clone().zip(segments.skip(1));
+        let names = pairs.filter(|(_, name)| name.starts_with('{'));
+        for ((before, name), schema) in names.zip(schemas.unwrap_or(vec![schema])) {
+            let name = name.trim_matches(['{', '*', '}']);
+            let mut parameter =
+                json!({"name": name, "in": "path", "required": true, "schema": schema});
+            if let Some((_, text, example)) = PATH_PARAMETERS.iter().find(|it| it.0 == before) {
+                parameter["description"] = json!(text);
+                parameter["example"] = example.parse().unwrap_or_default();
+            }
+            if let Some(pattern) = pattern(before) {
+                parameter["schema"]["pattern"] = pattern.into();
+            }
+            self.parameters.push(parameter);
+        }
+    }
+
+    /// Its query has the fields of `T`.
+    pub(crate) fn query<T: JsonSchema>(&mut self) {
+        self.fails(&[404, 422]);
+        let all = self.schemas.parts_of::<T>();
+        for (name, field) in all["properties"].as_object().into_iter().flatten() {
+            let is_required = all["required"]
+                .as_array()
+                .is_some_and(|it| it.contains(&json!(name)));
+            self.parameters.push(json!({
+                "name": name,
+                "in": "query",
+                "required": is_required,
+                "description": field.get("description").unwrap_or(&all["description"]),
+                "schema": in_a_query(field),
+            }));
+        }
+    }
+
+    /// It reads this header, whose values match `pattern`.
+    pub(crate) fn header(&mut self, name: &str, pattern: &str, description: &str) {
+        let schema = json!({"type": "string", "pattern": pattern});
+        self.parameters.push(
+            json!({"name": name, "in": "header", "description": description, "schema": schema}),
+        );
+    }
+
+    /// Its body is `T` in JSON.
+    pub(crate) fn takes<T: JsonSchema>(&mut self) {
+        let schema = self.schemas.request::<T>();
+        self.body(JSON, schema, true);
+    }
+
+    /// The same, and the body may be left out.
+    pub(crate) fn may_take<T: JsonSchema>(&mut self) {
+        let schema = self.schemas.request::<T>();
+        self.body(JSON, schema, false);
+    }
+
+    /// Its body is any bytes.
+    pub(crate) fn takes_bytes(&mut self, is_required: bool) {
+        let schema = json!({"type": "string", "format": "binary"});
+        self.body("application/octet-stream", schema, is_required);
+    }
+
+    pub(crate) fn body(&mut self, media_type: &str, schema: Value, is_required: bool) {
+        self.fails(&[408, 413, 422]);
+        self.json["requestBody"] =
+            json!({"required": is_required, "content": {media_type: {"schema": schema}}});
+    }
+
+    /// It answers with this status; with `T` in JSON.
+    pub(crate) fn answers<T: JsonSchema>(&mut self, status: u16) {
+        let schema = self.schemas.answer::<T>();
+        self.response(status)["content"][JSON] = json!({"schema": schema});
+    }
+
+    /// It answers 200 with something other than JSON.
+    pub(crate) fn answers_with(&mut self, media_type: &str) {
+        self.response(200)["content"][media_type] = json!({});
+    }
+
+    /// It answers 200 with server-sent events, each of which has a `T` as its data.
+    pub(crate) fn streams<T: JsonSchema>(&mut self) {
+        self.header(
+            "Last-Event-ID",
+            ".*",
+            "The `id` of the last event that the client has.",
+        );
+        let data = json!({"type": "string", "contentMediaType": JSON, "contentSchema": self.schemas.answer::<T>()});
+        let text = json!({"type": "string"});
+        let event =
+            json!({"type": "object", "properties": {"id": text, "event": text, "data": data}});
+        self.response(200)["content"]["text/event-stream"] = json!({"schema": event});
+    }
+
+    /// Its answer has an `ETag`.
+    pub(crate) fn tags_its_answer(&mut self) {
+        self.response(200)["headers"]["ETag"] = json!({
+            "description": "The revision of the last change, in quotes.",
+            "required": true,
+            "schema": {"type": "string"},
+        });
+    }
+
+    /// The object of an answer; it is added if it is new.
+    pub(crate) fn response(&mut self, status: u16) -> &mut Value {
+        let response = &mut self.json["responses"][status.to_string()];
+        let reason = StatusCode::from_u16(status)
+            .ok()
+            .and_then(|it| it.canonical_reason());
+        response["description"] = json!(reason);
+        response
+    }
+}
+
+/// A query has no null: an option is left out instead.
+fn in_a_query(field: &Value) -> Value {
+    let schema = field.pointer("/anyOf/0").unwrap_or(field);
+    let mut schema = schema.as_object().cloned().unwrap_or_default();
+    schema.retain(|name, value| name != "description" && !value.is_null());
+    if let Some(kind) = field.pointer("/type/0") {
+        schema.insert("type".to_owned(), kind.clone());
+    }
+    schema.into()
+}

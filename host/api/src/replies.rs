@@ -1,0 +1,59 @@
+//! Answers whose types say their status and their headers.
+
+use axum::response::{IntoResponse, Response};
+use http::StatusCode;
+use portolan_consensus::Revision;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::answer::answer;
+use crate::openapi::{Operation, Reply};
+use crate::params::set_etag;
+
+/// 201, with JSON.
+pub(crate) struct Created<T>(pub(crate) T);
+
+impl<T: Serialize> IntoResponse for Created<T> {
+    fn into_response(self) -> Response {
+        answer(StatusCode::CREATED, &self.0)
+    }
+}
+
+impl<T: JsonSchema> Reply for Created<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.answers::<T>(201);
+    }
+}
+
+/// 202, with JSON.
+pub(crate) struct Accepted<T>(pub(crate) T);
+
+impl<T: Serialize> IntoResponse for Accepted<T> {
+    fn into_response(self) -> Response {
+        answer(StatusCode::ACCEPTED, &self.0)
+    }
+}
+
+impl<T: JsonSchema> Reply for Accepted<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.answers::<T>(202);
+    }
+}
+
+/// A document and its revision, which becomes the answer's `ETag`.
+pub(crate) struct Document<T>(pub(crate) T, pub(crate) Revision);
+
+impl<T: Serialize> IntoResponse for Document<T> {
+    fn into_response(self) -> Response {
+        let mut response = answer(StatusCode::OK, &self.0);
+        set_etag(response.headers_mut(), self.1);
+        response
+    }
+}
+
+impl<T: JsonSchema> Reply for Document<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.answers::<T>(200);
+        operation.tags_its_answer();
+    }
+}

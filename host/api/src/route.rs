@@ -1,0 +1,102 @@
+//! A route and its methods. They are built like axum's, and also tell what each does with the route's scope, and how
+//! it is described.
+
+use std::sync::Arc;
+
+use axum::handler::Handler;
+use axum::routing::MethodRouter;
+use http::Method;
+use portolan_access::{Scope, Verb};
+use serde_json::Value;
+
+use crate::ApiState;
+use crate::openapi::{Endpoint, Operation, Signature};
+
+/// A line of the table of routes. There is none without a scope.
+pub(crate) struct Route {
+    pub(crate) template: String,
+    pub(crate) scope: Scope,
+    pub(crate) methods: MethodRouter<Arc<ApiState>>,
+    /// In the order in which they were added.
+    pub(crate) endpoints: Vec<Endpoint>,
+    /// Whether the query selects a zone: `?zone=example.com`.
+    pub(crate) has_zone_query: bool,
+    /// Whether `access.public_status` opens the route to everybody.
+    pub(crate) can_be_public: bool,
+}
+
+/// A route without methods.
+pub(crate) fn route(template: impl Into<String>, scope: Scope) -> Route {
+    Route {
+        template: template.into(),
+        scope,
+        methods: MethodRouter::new(),
+        endpoints: Vec::new(),
+        has_zone_query: false,
+        can_be_public: false,
+    }
+}
+
+impl Route {
+    /// The last method only reads, although others of its kind change something.
+    pub(crate) fn that_reads(self) -> Self {
+        self.with_last(|last| last.verb = Verb::Read)
+    }
+
+    /// Adds to the last method's description what the types of its handler do not show.
+    pub(crate) fn also(self, describe: fn(&mut Operation<'_>)) -> Self {
+        self.with_last(|last| last.descriptions.push(describe))
+    }
+
+    /// An example of the last method's body.
+    pub(crate) fn example(self, body: Value) -> Self {
+        self.with_last(|last| last.example = Some(body))
+    }
+
+    /// The option `access.public_status` opens the route to everybody.
+    pub(crate) fn that_can_be_public(mut self) -> Self {
+        self.can_be_public = true;
+        self
+    }
+
+    /// The query selects a zone: `?zone=example.com`. Without it, the request is about all zones.
+    pub(crate) fn of_one_zone(mut self) -> Self {
+        self.has_zone_query = true;
+        self
+    }
+
+    fn with_last(mut self, change: impl FnOnce(&mut Endpoint)) -> Self {
+        self.endpoints.last_mut().map(change);
+        self
+    }
+}
+
+macro_rules! methods {
+    ($($name:ident: $method:ident $verb:ident),*) => {
+        impl Route {$(
+            pub(crate) fn $name<H, T, A>(mut self, handler: H, summary: &'static str) -> Self
+            where
+                H: Handler<T, Arc<ApiState>> + Signature<A>,
+                T: 'static,
+            {
+                self.methods = self.methods.$name(handler);
+                self.endpoints.push(Endpoint {
+                    method: Method::$method,
+                    verb: Verb::$verb,
+                    summary,
+                    descriptions: vec![H::describe],
+                    example: None,
+                });
+                self
+            }
+        )*}
+    };
+}
+
+methods! {
+    get: GET Read,
+    post: POST Write,
+    put: PUT Write,
+    patch: PATCH Write,
+    delete: DELETE Write
+}

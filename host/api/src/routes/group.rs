@@ -1,0 +1,106 @@
+//! The routes of the group itself: members, plugins, access, health.
+
+use portolan_access::Scope;
+use portolan_consensus::{Application, Welcoming};
+use serde_json::json;
+
+use crate::route::{Route, route};
+use crate::{
+    access, health, invitations, key, members, metrics, peers, plugins, raft_peers, snapshot,
+    status, tls,
+};
+
+pub(super) fn operations() -> Vec<Route> {
+    vec![
+        route("/", Scope::Public)
+            .get(health::root, "Get the front page")
+            .also(health::describe_root),
+        route("/healthz", Scope::Public).get(health::healthz, "Check liveness"),
+        route("/readyz", Scope::Public).get(health::readyz, "Check readiness"),
+        route("/metrics", Scope::Metrics)
+            .get(metrics::by_accept, "Get metrics")
+            .also(|it| it.answers_with("text/plain"))
+            .also(metrics::describe_raft),
+        route("/api/v1/status", Scope::Status).get(status::show, "Get the status"),
+        route("/api/v1/snapshot", Scope::Backup)
+            .get(snapshot::show, "Download a backup")
+            .also(|it| it.answers_with("application/octet-stream")),
+        route("/api/v1/key", Scope::Backup).get(key::show, "Get the state of the cluster key"),
+        route("/api/v1/key/rotate", Scope::Backup)
+            .post(key::rotate, "Rotate the cluster key")
+            .also(|it| it.may_take::<key::Wish>())
+            .example(json!({"without": []})),
+        route("/api/v1/tls", Scope::Members).get(tls::show, "List certificates"),
+        route("/api/v1/tls/rotate", Scope::Members)
+            .post(tls::rotate, "Rotate the certificate authority"),
+    ]
+}
+
+pub(super) fn plugins() -> Vec<Route> {
+    let at = |path| route(format!("/api/v1/plugins{path}"), Scope::Plugins);
+    vec![
+        at("").get(plugins::list, "List plugins"),
+        at("/{name}")
+            .get(plugins::one, "Get a plugin")
+            .put(plugins::install, "Install a plugin")
+            .also(plugins::describe_install)
+            .delete(plugins::remove, "Remove a plugin"),
+        at("/{name}/log").get(plugins::log, "Get the log of a plugin"),
+        at("/{name}/accept").post(plugins::accept, "Accept a held plugin"),
+        at("/{name}/rollback").post(plugins::roll_back, "Roll back a plugin"),
+    ]
+}
+
+pub(super) fn members() -> Vec<Route> {
+    let at = |path| route(format!("/api/v1/members{path}"), Scope::Members);
+    vec![
+        at("")
+            .get(members::list, "List members")
+            .post(members::add, "Add a member")
+            .example(json!({"id": 2, "address": "127.0.0.1:21002"})),
+        at("/invitations")
+            .post(invitations::create, "Invite a member")
+            .example(json!({"valid_ms": 3_600_000})),
+        // Public, because their handlers check the secret in the request.
+        route("/api/v1/members/join", Scope::Public)
+            .post(invitations::join, "Join by invitation")
+            .also(|it| it.takes::<Application>()),
+        route("/api/v1/members/welcome", Scope::Public)
+            .post(invitations::welcome, "Welcome a standby")
+            .also(|it| it.takes::<Welcoming>()),
+        at("/transfer").post(members::transfer, "Transfer leadership"),
+        at("/{id}").delete(members::remove, "Remove a member"),
+        at("/{id}/address")
+            .put(members::set_address, "Set the address of a member")
+            .example(json!({"address": "127.0.0.1:21002"})),
+        at("/{id}/promote").post(members::promote, "Promote a learner"),
+        at("/{id}/demote").post(members::demote, "Demote a voter"),
+        at("/{id}/transfer").post(members::transfer_to, "Make a member the leader"),
+        route("/api/v1/raft/peers", Scope::Members)
+            .get(raft_peers::list, "List peers")
+            .post(raft_peers::change, "Add or remove a peer")
+            .example(json!({"id": 2, "operation": "add", "peer": "127.0.0.1:21002"})),
+        route("/raft/peer", Scope::Peers)
+            .get(peers::upgrade, "Connect as a member")
+            .also(peers::describe),
+    ]
+}
+
+pub(super) fn access() -> Vec<Route> {
+    let at = |path| route(format!("/api/v1/access{path}"), Scope::Access);
+    vec![
+        route("/api/v1/access/me", Scope::Own).get(access::me, "Identify the client"),
+        at("/tokens")
+            .get(access::tokens, "List tokens")
+            .post(access::create_token, "Create a token")
+            .also(|it| it.answers::<access::CreatedToken<'_>>(201))
+            .example(json!({"name": "ci", "role": "reader", "expires_s": 86_400})),
+        at("/tokens/{name}").delete(access::revoke_token, "Revoke a token"),
+        at("/roles").get(access::roles, "List roles"),
+        at("/roles/{name}")
+            .put(access::set_role, "Put a role")
+            .example(json!({"rules": [{"scope": "keys", "verbs": ["read"], "only": ["shop/*"]}]}))
+            .delete(access::delete_role, "Delete a role"),
+        route("/api/v1/audit", Scope::Audit).get(access::audit::list, "Read the audit"),
+    ]
+}

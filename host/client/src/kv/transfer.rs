@@ -1,0 +1,86 @@
+//! `portolan kv export` and `import`: one JSON object per line.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+
+use reqwest::Method;
+use serde_json::json;
+
+use super::item::Item;
+use super::requests::{MAX_STEPS, Pages, TXN, open, send};
+use crate::connection::Session;
+use crate::error::ClientError;
+use crate::table::count;
+
+/// A transaction of an import ends when it has this many bytes.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// A key with a lease would never end after an import, so it is left out.
+pub(super) async fn export(session: &Session, prefix: &str) -> Result<(), ClientError> {
+    let (mut pages, mut leased) = (Pages::new(session, prefix, false), 0);
+    while let Some(items) = pages.next().await? {
+        for mut item in items {
+            item.revision = None;
+            match item.lease {
+                Some(_) => leased += 1,
+                None => session.line(&item.line(true))?,
+            }
+        }
+    }
+    if leased > 0 {
+        session.note(&format!("left out {} with a lease", count(leased, "key")));
+    }
+    Ok(())
+}
+
+/// Reads the whole file first, so that one with a malformed line changes nothing.
+pub(super) async fn import(session: &Session, file: &Path) -> Result<(), ClientError> {
+    let keys = parse(file)?;
+    let all = keys.len();
+    let (mut done, mut steps, mut bytes) = (0, Vec::new(), 0);
+    for (key, value) in keys {
+        bytes += key.len() + value.len();
+        steps.push(json!({"put": Item::new(key, &value)}));
+        if steps.len() == MAX_STEPS || bytes >= BATCH_BYTES || done + steps.len() == all {
+            let sent = send(session, Method::POST, TXN, Some(&json!({"then": steps}))).await;
+            sent.inspect_err(|_| {
+                session.note(&format!(
+                    "{done} of {all} keys are imported; it can be repeated"
+                ))
+            })?;
+            (done, bytes) = (done + steps.len(), 0);
+            steps.clear();
+        }
+    }
+    match session.json() {
+        true => session.show_json(&json!({"imported": all})),
+        false => session.line(&format!("imported {}", count(all, "key"))),
+    }
+}
+
+fn parse(file: &Path) -> Result<BTreeMap<String, Vec<u8>>, ClientError> {
+    let mut keys = BTreeMap::new();
+    for (number, line) in (1..).zip(BufReader::new(open(file)?).lines()) {
+        let wrong = |reason: &dyn std::fmt::Display| {
+            let file = file.display();
+            ClientError::Usage(format!(
+                "{file}, line {number}: {reason}; nothing was imported"
+            ))
+        };
+        let line = line.map_err(|error| wrong(&error))?;
+        let line = line.trim_start_matches('\u{feff}').trim();
+        if line.is_empty() {
+            continue;
+        }
+        let item = serde_json::from_str::<Item>(line).ok();
+        let pair = item.and_then(|item| Some((item.bytes()?, item.key)));
+        let Some((value, key)) = pair.filter(|(_, key)| !key.is_empty()) else {
+            return Err(wrong(
+                &r#"expected {"key":"…","value":"…"}, or "value_base64""#,
+            ));
+        };
+        keys.insert(key, value);
+    }
+    Ok(keys)
+}

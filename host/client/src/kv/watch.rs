@@ -1,0 +1,98 @@
+//! The changes below a prefix, each once, over as many connections as it takes.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use reqwest::Response;
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+
+use super::item::Item;
+use super::requests::KV;
+use crate::connection::Session;
+use crate::dns::paths::segment;
+use crate::error::ClientError;
+use crate::sse::{Message, Messages};
+
+/// The pause before the next attempt to connect.
+const AGAIN_AFTER: Duration = Duration::from_millis(500);
+/// A server reports its progress far more often than this.
+const SILENCE: Duration = Duration::from_secs(30);
+
+pub(super) struct Changes<'a> {
+    session: &'a Session,
+    path: String,
+    /// The id of the last event; none until the first connection.
+    last: Option<String>,
+    connection: Option<(Response, Messages)>,
+    received: VecDeque<Message>,
+}
+
+impl<'a> Changes<'a> {
+    pub(super) fn new(session: &'a Session, prefix: &str, from: Option<u64>) -> Self {
+        let from = from.map(|from| format!("&from={from}")).unwrap_or_default();
+        Self {
+            session,
+            path: format!("{KV}/watch?prefix={}{from}", segment(prefix)),
+            last: None,
+            connection: None,
+            received: VecDeque::new(),
+        }
+    }
+
+    /// The next change. It fails rather than leave one out.
+    pub(super) async fn next(&mut self) -> Result<Item, ClientError> {
+        loop {
+            let Some(Message { id, event, data }) = self.received.pop_front() else {
+                self.receive().await?;
+                continue;
+            };
+            self.last = id.or(self.last.take());
+            let unreadable =
+                |error| ClientError::Failed(format!("cannot read the event {data:?}: {error}"));
+            match event.as_str() {
+                "put" | "delete" => return serde_json::from_str(&data).map_err(unreadable),
+                "error" => {
+                    let end: Value = serde_json::from_str(&data).map_err(unreadable)?;
+                    self.session
+                        .note(end["error"]["message"].as_str().unwrap_or(&data));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    async fn receive(&mut self) -> Result<(), ClientError> {
+        let (mut response, mut messages) = match self.connection.take() {
+            Some(connection) => connection,
+            None => (self.connect().await?, Messages::default()),
+        };
+        match timeout(SILENCE, response.chunk()).await {
+            Ok(Ok(Some(piece))) => {
+                self.received.extend(messages.feed(&piece));
+                self.connection = Some((response, messages));
+            }
+            _ => {
+                self.session.note("the connection has ended; trying again");
+                sleep(AGAIN_AFTER).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn connect(&self) -> Result<Response, ClientError> {
+        loop {
+            match self
+                .session
+                .api
+                .listen(&self.path, self.last.as_deref())
+                .await
+            {
+                Err(error) if error.is_transient() && self.last.is_some() => {
+                    sleep(AGAIN_AFTER).await
+                }
+                connected => return connected,
+            }
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Changes of desired records by compare-and-set, so that no change of another writer is lost.
+
+use std::time::Duration;
+
+use portolan_dns::ZoneName;
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use crate::backoff::Backoff;
+use crate::daemon::{Daemon, DaemonError};
+use crate::error::GatewayError;
+use crate::records::Records;
+
+/// Retries after transient errors. They take 3 to 6 s: enough for an election, and a wrong `--server` is
+/// still reported soon.
+const RETRIES: usize = 7;
+
+/// Changes the desired records of a daemon.
+pub(crate) struct Editor<'a, D> {
+    pub(crate) daemon: &'a D,
+    /// Held from a read to its write, so that the requests of one gateway do not collide with one another.
+    turn: Mutex<()>,
+}
+
+impl<'a, D: Daemon> Editor<'a, D> {
+    pub(crate) fn new(daemon: &'a D) -> Self {
+        Self {
+            daemon,
+            turn: Mutex::new(()),
+        }
+    }
+
+    /// Applies `change` to the newest records. It must be idempotent, because a write whose answer is lost is
+    /// repeated. Retries as long as other writers are faster: limit the time with [`within`].
+    pub(crate) async fn edit<T>(
+        &self,
+        zone: &ZoneName,
+        change: impl Fn(&mut Records) -> T,
+    ) -> Result<T, DaemonError> {
+        let mut backoff = Backoff::new();
+        let mut retries = 0;
+        loop {
+            match self.attempt(zone, &change).await {
+                Err(error) if error.is_stale() => {}
+                Err(error) if error.is_transient() && retries < RETRIES => retries += 1,
+                outcome => return outcome,
+            }
+            backoff.pause().await;
+        }
+    }
+
+    async fn attempt<T>(
+        &self,
+        zone: &ZoneName,
+        change: &impl Fn(&mut Records) -> T,
+    ) -> Result<T, DaemonError> {
+        let _turn = self.turn.lock().await;
+        let (before, tag) = self.daemon.records(zone).await?;
+        let mut after = before.clone();
+        let outcome = change(&mut after);
+        if after != before {
+            self.daemon.replace(zone, &after, &tag).await?;
+        }
+        Ok(outcome)
+    }
+}
+
+/// Limits the time of requests to the daemon.
+pub(crate) async fn within<T>(
+    limit: Duration,
+    work: impl Future<Output = Result<T, impl Into<GatewayError>>>,
+) -> Result<T, GatewayError> {
+    match timeout(limit, work).await {
+        Ok(outcome) => outcome.map_err(Into::into),
+        Err(_) => Err(GatewayError::TimedOut {
+            after: limit,
+            reason: "the daemon does not answer, or other writers keep changing the zone"
+                .to_owned(),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::twin::{Fault, Twin, add, zone};
+
+    async fn add_www(twin: &Twin) -> Result<(), DaemonError> {
+        let change = |records: &mut Records| add(records, "www A 192.0.2.1");
+        Editor::new(twin).edit(&zone(), change).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_change_between_the_read_and_the_write_is_kept() {
+        let twin = Twin::default();
+        twin.suffer([Fault::Overtaken("mail A 192.0.2.25")]);
+        add_www(&twin).await.unwrap();
+        assert_eq!(twin.values(), ["mail A 192.0.2.25", "www A 192.0.2.1"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_whose_answer_is_lost_is_made_once() {
+        let twin = Twin::default();
+        twin.suffer([Fault::Status(503), Fault::AnswerLost]);
+        add_www(&twin).await.unwrap();
+        assert_eq!(twin.values(), ["www A 192.0.2.1"]);
+        assert_eq!(twin.revision(), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_and_a_long_outage_are_reported() {
+        for faults in [
+            vec![Fault::Status(403)],
+            vec![Fault::Status(503); RETRIES + 1],
+        ] {
+            let twin = Twin::default();
+            twin.suffer(faults);
+            assert!(add_www(&twin).await.is_err());
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! The desired records of a zone, as the API has them. What a gateway does not change goes back as it came.
+
+use std::collections::BTreeMap;
+
+use portolan_dns::{DomainName, RecordKey, Ttl, ZoneName};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::error::GatewayError;
+
+/// The body of `GET` and `PUT /api/v1/dns/zones/{zone}/records`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(from = "Document", into = "Document")]
+pub struct Records {
+    pub(crate) sets: BTreeMap<RecordKey, DesiredSet>,
+}
+
+/// A desired record set without its key.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct DesiredSet {
+    pub(crate) ttl: Ttl,
+    values: Vec<DesiredValue>,
+    /// `adopt`, and the fields of newer daemons.
+    #[serde(flatten)]
+    other: Map<String, Value>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+enum DesiredValue {
+    Plain(String),
+    Detailed {
+        content: String,
+        /// `weight` and `enabled`.
+        #[serde(flatten)]
+        other: Map<String, Value>,
+    },
+}
+
+#[derive(Serialize, Deserialize)]
+struct Document {
+    records: Vec<Entry>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    #[serde(flatten)]
+    key: RecordKey,
+    #[serde(flatten)]
+    set: DesiredSet,
+}
+
+impl Records {
+    /// Adds a value in canonical form, unless it is there. `ttl` is for a set that does not exist yet.
+    pub(crate) fn add(&mut self, key: &RecordKey, content: &str, ttl: Ttl) {
+        let set = self.sets.entry(key.clone()).or_insert_with(|| DesiredSet {
+            ttl,
+            values: Vec::new(),
+            other: Map::new(),
+        });
+        if !set.contents().any(|it| it == content) {
+            set.values.push(DesiredValue::Plain(content.to_owned()));
+        }
+    }
+
+    /// Keeps only some values of a set, and removes the set if none is left.
+    pub(crate) fn retain(&mut self, key: &RecordKey, keep: impl Fn(&str) -> bool) {
+        let Some(set) = self.sets.get_mut(key) else {
+            return;
+        };
+        set.values.retain(|value| keep(value.content()));
+        if set.values.is_empty() {
+            self.sets.remove(key);
+        }
+    }
+
+    pub(crate) fn has(&self, key: &RecordKey, content: &str) -> bool {
+        let set = self.sets.get(key);
+        set.is_some_and(|set| set.contents().any(|it| it == content))
+    }
+}
+
+impl DesiredSet {
+    pub(crate) fn contents(&self) -> impl Iterator<Item = &str> {
+        self.values.iter().map(DesiredValue::content)
+    }
+}
+
+impl DesiredValue {
+    fn content(&self) -> &str {
+        let (Self::Plain(content) | Self::Detailed { content, .. }) = self;
+        content
+    }
+}
+
+impl From<Document> for Records {
+    fn from(document: Document) -> Self {
+        let entries = document.records.into_iter();
+        let sets = entries.map(|entry| (entry.key, entry.set)).collect();
+        Self { sets }
+    }
+}
+
+impl From<Records> for Document {
+    fn from(records: Records) -> Self {
+        let entries = records
+            .sets
+            .into_iter()
+            .map(|(key, set)| Entry { key, set });
+        Self {
+            records: entries.collect(),
+        }
+    }
+}
+
+/// The innermost of the zones that contain a name.
+pub(crate) fn zone_of<'a>(
+    name: &DomainName,
+    zones: &'a [ZoneName],
+) -> Result<&'a ZoneName, GatewayError> {
+    let around = zones.iter().filter(|zone| name.is_within(zone));
+    let innermost = around.max_by_key(|zone| zone.as_str().len());
+    innermost.ok_or_else(|| GatewayError::NoZone(name.clone()))
+}
+
+/// A TTL on the command line.
+pub(crate) fn parse_ttl(text: &str) -> Result<Ttl, String> {
+    Ttl::new(text.parse().map_err(|_| "a TTL is a number of seconds")?)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn records_go_back_with_their_meaning_and_with_unknown_fields() {
+        let document = |host: &str| {
+            json!({"records": [{
+                "name": "example.com", "type": "MX", "line": "CT", "set_id": "blue", "ttl": 5,
+                "adopt": true, "newer": [1],
+                "values": [host, {"content": "5 mx.example.com", "weight": 3, "enabled": false}],
+            }]})
+        };
+        let records: Records = from_value(document("0 localhost.")).unwrap();
+        assert_eq!(json!(records), document("0 localhost."));
+    }
+
+    #[test]
+    fn a_name_belongs_to_the_innermost_zone() {
+        let zones = ["a.example", "in.a.example"].map(|zone| ZoneName::parse(zone).unwrap());
+        let zone = |name| zone_of(&DomainName::parse(name).unwrap(), &zones).ok();
+        assert_eq!(zone("www.in.a.example"), Some(&zones[1]));
+        assert_eq!(zone("login.a.example"), Some(&zones[0]));
+        assert_eq!(zone("aa.example"), None);
+    }
+}

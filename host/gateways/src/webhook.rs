@@ -1,0 +1,78 @@
+//! `portolan dns webhook`: version 1 of the webhook provider protocol of external-dns.
+
+mod changes;
+mod endpoint;
+mod provider;
+mod routes;
+#[cfg(test)]
+mod tests;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use clap::Args;
+use humantime::parse_duration;
+use portolan_dns::{Ttl, ZoneName};
+
+use self::provider::Provider;
+use self::routes::Probes;
+use crate::daemon::Daemon;
+use crate::editor::Editor;
+use crate::error::GatewayError;
+use crate::guard::{BasicAuth, Guard};
+use crate::records::parse_ttl;
+use crate::server::Server;
+
+/// The options of the webhook provider for external-dns.
+#[derive(Debug, Args)]
+pub struct WebhookProvider {
+    /// A zone whose desired records external-dns may read and change; can be repeated
+    #[arg(long = "zone", value_name = "ZONE", value_parser = ZoneName::parse, required = true)]
+    zones: Vec<ZoneName>,
+    /// The address to listen on
+    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8888")]
+    listen: SocketAddr,
+    /// A second address, which serves only /healthz: 0.0.0.0:8080 for the probes of Kubernetes
+    #[arg(long, value_name = "IP:PORT")]
+    health_listen: Option<SocketAddr>,
+    #[command(flatten)]
+    auth: BasicAuth,
+    /// The TTL of new record sets whose endpoints have none
+    #[arg(long, value_name = "SECONDS", value_parser = parse_ttl, default_value = "300")]
+    ttl: Ttl,
+    /// The time limit of a request; keep it below that of external-dns, 15 s by default
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "12s")]
+    timeout: Duration,
+}
+
+impl WebhookProvider {
+    /// Serves until SIGTERM or SIGINT.
+    ///
+    /// # Errors
+    /// Why the server cannot start.
+    pub async fn run(mut self, daemon: &impl Daemon) -> Result<(), GatewayError> {
+        self.zones.sort();
+        self.zones.dedup();
+        let server = Server {
+            address: self.listen,
+            guard: self.auth.guard(self.listen)?,
+            handler: Provider {
+                editor: Editor::new(daemon),
+                zones: self.zones,
+                ttl: self.ttl,
+                timeout: self.timeout,
+            },
+        };
+        let serving = server.run("external-dns");
+        let Some(address) = self.health_listen else {
+            return serving.await;
+        };
+        let probes = Server {
+            address,
+            guard: Guard::Open,
+            handler: Probes,
+        };
+        tokio::try_join!(serving, probes.run("probes"))?;
+        Ok(())
+    }
+}

@@ -1,0 +1,73 @@
+//! Why a request for keys failed. Each is a sentence for the user.
+
+use portolan_consensus::documents::DocumentError;
+use portolan_consensus::{Error as StoreError, Key, Revision, WatchError};
+
+use crate::lease::LeaseId;
+
+/// Why a request failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum KvError {
+    /// A field of the request is wrong.
+    #[error("{message}")]
+    Invalid {
+        /// The field.
+        at: &'static str,
+        /// What is wrong with it.
+        message: String,
+    },
+    /// The lease does not exist.
+    #[error("there is no lease {0}: it has expired, was revoked, or never existed")]
+    NoLease(LeaseId),
+    /// Others changed what a transaction had read, each time that it was tried.
+    #[error("the key {0:?} changes too often: the transaction has changed nothing; try again")]
+    Contended(Key),
+    /// Changes that a watch needs are no longer kept.
+    #[error(
+        "this member no longer has the changes up to revision {oldest}: list the keys, and watch from the \
+         list's revision"
+    )]
+    Compacted {
+        /// The oldest revision from which a watch can begin.
+        oldest: Revision,
+    },
+    /// The state that a page needs is no longer kept.
+    #[error(
+        "this member no longer has the keys as of revision {0}: begin again with the first page"
+    )]
+    PageGone(Revision),
+    /// The revision is not reached yet.
+    #[error(
+        "the store is at revision {current}, and {asked} is later: it comes from another group, or from \
+         before a restore; list the keys again"
+    )]
+    Future {
+        /// The revision of the request.
+        asked: Revision,
+        /// The revision of the store.
+        current: Revision,
+    },
+    /// A watcher has fallen too far behind.
+    #[error(
+        "this watch was read more slowly than its keys change: read faster, or watch a longer prefix"
+    )]
+    TooSlow,
+    /// The store failed.
+    #[error(transparent)]
+    Document(#[from] DocumentError),
+}
+
+impl From<StoreError> for KvError {
+    fn from(error: StoreError) -> Self {
+        Self::Document(error.into())
+    }
+}
+
+impl From<WatchError> for KvError {
+    fn from(error: WatchError) -> Self {
+        match error {
+            WatchError::Compacted { oldest } => Self::Compacted { oldest },
+            WatchError::Closed => StoreError::ShuttingDown.into(),
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! The leader ends leases that were not renewed.
+//!
+//! It measures on its monotonic clock from the moment at which it sees a renewal, which is after the client has sent
+//! it. A new leader sees all renewals anew. The command that ends a lease is guarded by that renewal, so a later one
+//! defeats it, even if it comes from a member that has long stopped to lead.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_consensus::documents::decode;
+use portolan_consensus::{Consistency, Error as StoreError, Revision, Space, Txn, Worker};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+use crate::error::KvError;
+use crate::kv::Kv;
+use crate::lease::{GRANTED, Lease, LeaseId, RENEWED};
+
+/// The pause after the store has failed.
+const RETRY: Duration = Duration::from_secs(1);
+/// How many leases are being ended at a time.
+const AT_ONCE: usize = 256;
+
+/// When each lease ends.
+#[derive(Default)]
+struct Deadlines {
+    /// With the renewal that the deadline is counted from.
+    of: HashMap<LeaseId, (Instant, Revision)>,
+    /// Those that are not being ended yet.
+    waiting: BTreeSet<(Instant, LeaseId)>,
+}
+
+impl Deadlines {
+    fn set(&mut self, id: LeaseId, deadline: Instant, renewal: Revision) {
+        self.remove(id);
+        self.of.insert(id, (deadline, renewal));
+        self.waiting.insert((deadline, id));
+    }
+
+    fn remove(&mut self, id: LeaseId) {
+        if let Some((deadline, _)) = self.of.remove(&id) {
+            self.waiting.remove(&(deadline, id));
+        }
+    }
+
+    /// Waits for the first deadline. Dropping the future loses nothing.
+    async fn next(&mut self) -> Option<(LeaseId, Revision)> {
+        sleep_until(self.waiting.first()?.0).await;
+        let (_, id) = self.waiting.pop_first()?;
+        Some((id, self.of.get(&id)?.1))
+    }
+}
+
+impl Kv {
+    /// Ends leases while this member leads. At `shutdown`, it ends all watches.
+    pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
+        let work = |term: CancellationToken, worker| {
+            let kv = Arc::clone(&self);
+            async move {
+                term.run_until_cancelled(kv.lead(worker)).await;
+                kv.leases.set(0);
+            }
+        };
+        self.member.while_leading("leases", shutdown, work).await;
+        self.stop.cancel();
+    }
+
+    async fn lead(self: &Arc<Self>, worker: Worker) {
+        let mut deadlines = Deadlines::default();
+        while let Err(error) = self.expire(&mut deadlines, &worker).await {
+            worker.failed(error);
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Reads all leases and follows them, until something fails.
+    async fn expire(
+        self: &Arc<Self>,
+        deadlines: &mut Deadlines,
+        worker: &Worker,
+    ) -> Result<(), KvError> {
+        let from = self.read_all(deadlines).await?;
+        let mut changes = self.member.watch(Space::System, "leases/", from);
+        let mut ending = JoinSet::new();
+        worker.succeeded();
+        loop {
+            self.leases.set(deadlines.of.len() as i64);
+            tokio::select! {
+                change = changes.next() => {
+                    let key = change?.key;
+                    if let Some(id) = id_in(&key) {
+                        self.look_at(id, deadlines);
+                    }
+                }
+                Some((id, renewal)) = deadlines.next(), if ending.len() < AT_ONCE => {
+                    let kv = Arc::clone(self);
+                    let not_renewed = Txn::new().guard(Space::System, id.renewed(), renewal);
+                    ending.spawn(async move { kv.end(id, not_renewed).await });
+                }
+                Some(Ok(ended)) = ending.join_next() => match ended {
+                    Ok(()) | Err(StoreError::GuardFailed { .. }) => {}
+                    Err(error) => return Err(error.into()),
+                },
+            }
+        }
+    }
+
+    /// Gives each lease its deadline, and returns the revision that this holds for. Known deadlines stay.
+    async fn read_all(&self, deadlines: &mut Deadlines) -> Result<Revision, KvError> {
+        let state = self.member.state(Consistency::Linearizable).await?;
+        let known = std::mem::take(deadlines).of;
+        let all = state.range(Space::System, RENEWED, "");
+        for id in all.filter_map(|(key, _)| id_in(key)) {
+            if let Some((deadline, renewal)) = known.get(&id) {
+                deadlines.set(id, *deadline, *renewal);
+            }
+            self.look_at(id, deadlines);
+        }
+        Ok(state.revision())
+    }
+
+    /// Sets a lease's deadline by its records as they are now.
+    fn look_at(&self, id: LeaseId, deadlines: &mut Deadlines) {
+        let Some(renewed) = self.member.peek(Space::System, &id.renewed()) else {
+            return deadlines.remove(id);
+        };
+        let renewal = renewed.modified;
+        let Some(granted) = self.member.peek(Space::System, &id.granted()) else {
+            // Whoever has ended it is deleting its keys, or has died.
+            return deadlines.set(id, Instant::now() + RETRY, renewal);
+        };
+        if deadlines
+            .of
+            .get(&id)
+            .is_some_and(|(_, known)| *known == renewal)
+        {
+            return;
+        }
+        match decode::<Lease>(&id.granted(), &granted.value) {
+            Ok(lease) => {
+                let ttl = Duration::from_secs(lease.ttl_s.into());
+                deadlines.set(id, Instant::now() + ttl, renewal);
+            }
+            Err(error) => tracing::error!(%error, "a lease cannot expire"),
+        }
+    }
+}
+
+fn id_in(key: &str) -> Option<LeaseId> {
+    let id = key.strip_prefix(RENEWED).or(key.strip_prefix(GRANTED));
+    id?.parse().ok()
+}

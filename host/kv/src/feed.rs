@@ -1,0 +1,128 @@
+//! The one reader of changes that all watchers of a member share.
+//!
+//! A write wakes only this reader. It wakes the watchers at a bounded rate: a change that comes alone is passed on at
+//! once, and under load the batches grow with the number of watchers. It never waits for one of them.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_consensus::{Consistency, Error as StoreError, Event, Member, Revision, Space};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::batch::Batch;
+use crate::error::KvError;
+
+/// What each watcher adds to the pause between two batches.
+const PAUSE_PER_WATCHER: Duration = Duration::from_micros(250);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// A batch with this many bytes of values does not wait for the end of the pause.
+const BATCH_BYTES: usize = 4 << 20;
+/// How far a watcher may be behind, in bytes of all changes.
+const KEPT_BYTES: usize = 32 << 20;
+/// Watchers hear at least this often that nothing has happened, or that their member has lost its group.
+pub(crate) const QUIET: Duration = Duration::from_secs(5);
+
+/// The last batches.
+#[derive(Default)]
+pub(crate) struct Recent {
+    pub(crate) batches: VecDeque<Arc<Batch>>,
+    /// The number of the first of them.
+    pub(crate) first: usize,
+    /// Later batches have the changes after this revision.
+    pub(crate) up_to: Revision,
+    /// Why no more will come.
+    pub(crate) end: Option<KvError>,
+    bytes: usize,
+}
+
+impl Recent {
+    fn push(&mut self, batch: Batch) {
+        while self.bytes + batch.bytes > KEPT_BYTES
+            && let Some(oldest) = self.batches.pop_front()
+        {
+            self.bytes -= oldest.bytes;
+            self.first += 1;
+        }
+        self.bytes += batch.bytes;
+        self.up_to = batch.up_to;
+        self.batches.push_back(Arc::new(batch));
+    }
+}
+
+/// The reader. It ends when this is dropped.
+pub(crate) struct Feed {
+    pub(crate) recent: watch::Sender<Recent>,
+    _reader: AbortOnDropHandle<()>,
+}
+
+impl Feed {
+    pub(crate) fn start(member: Member, from: Revision, stop: CancellationToken) -> Self {
+        let recent = watch::Sender::new(Recent {
+            up_to: from,
+            ..Recent::default()
+        });
+        let shared = recent.clone();
+        let reader = tokio::spawn(async move {
+            let end = tokio::select! {
+                Err(error) = read(&member, from, &shared) => error,
+                error = loses_its_group(&member) => error.into(),
+                () = stop.cancelled() => StoreError::ShuttingDown.into(),
+            };
+            shared.send_modify(|recent| recent.end = Some(end));
+        });
+        Self {
+            recent,
+            _reader: AbortOnDropHandle::new(reader),
+        }
+    }
+}
+
+async fn read(
+    member: &Member,
+    from: Revision,
+    recent: &watch::Sender<Recent>,
+) -> Result<Infallible, KvError> {
+    let mut changes = member.watch(Space::User, "", from);
+    let mut not_before = Instant::now();
+    loop {
+        let first = timeout(QUIET, changes.next()).await.ok().transpose()?;
+        let mut events: Vec<Event> = first.into_iter().collect();
+        // It reads on during the pause, because the store's history may be shorter than that.
+        let mut pause = std::pin::pin!(sleep_until(not_before));
+        let mut bytes = 0;
+        while bytes < BATCH_BYTES && Instant::now() < not_before {
+            let event = tokio::select! {
+                event = changes.next() => event?,
+                () = &mut pause => break,
+            };
+            bytes += event.record.as_ref().map_or(0, |record| record.value.len());
+            events.push(event);
+        }
+        let mut up_to = member.state(Consistency::Stale).await?.revision();
+        while let Some(event) = changes.try_next()? {
+            up_to = up_to.max(event.revision);
+            events.push(event);
+        }
+        if !events.is_empty() {
+            let watchers = u32::try_from(recent.receiver_count()).unwrap_or(u32::MAX);
+            not_before = Instant::now() + (PAUSE_PER_WATCHER * watchers).min(LONGEST_PAUSE);
+        }
+        let batch = Batch::new(&events, up_to);
+        recent.send_modify(|recent| recent.push(batch));
+    }
+}
+
+/// A member that is cut off sees no changes. Its watchers must not take that for quiet.
+async fn loses_its_group(member: &Member) -> StoreError {
+    loop {
+        sleep(QUIET).await;
+        if let Err(error) = member.state(Consistency::Linearizable).await {
+            return error;
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! A key as a reader gets it.
+
+use bytes::Bytes;
+use portolan_consensus::{Key, Record, Revision, Space, State};
+
+use crate::lease::LeaseId;
+
+/// A key with its value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Item {
+    /// The key.
+    pub key: Key,
+    /// The bytes as they were put.
+    pub value: Bytes,
+    /// When they were put.
+    pub revision: Revision,
+    /// The lease with which the key ends.
+    pub lease: Option<LeaseId>,
+}
+
+impl Item {
+    pub(crate) fn find(state: &State, key: &Key) -> Option<Self> {
+        Some(Self::new(state, key, state.get(Space::User, key)?))
+    }
+
+    pub(crate) fn new(state: &State, key: &Key, record: &Record) -> Self {
+        Self {
+            key: key.clone(),
+            value: record.value.clone(),
+            revision: record.modified,
+            lease: LeaseId::of(state, key, record),
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! The users' keys on one member.
+
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use portolan_consensus::{Consistency, Key, Member};
+use prometheus::{IntGauge, Registry};
+use tokio_util::sync::CancellationToken;
+
+use crate::error::KvError;
+use crate::feed::Feed;
+use crate::item::Item;
+use crate::pinned::Pinned;
+
+/// The users' keys. Any member serves all of it.
+pub struct Kv {
+    pub(crate) member: Member,
+    pub(crate) pinned: Arc<Pinned>,
+    /// It runs while it has watchers.
+    pub(crate) feed: Mutex<Weak<Feed>>,
+    pub(crate) watchers: IntGauge,
+    pub(crate) leases: IntGauge,
+    /// Ends all watches when the daemon stops.
+    pub(crate) stop: CancellationToken,
+}
+
+impl Kv {
+    /// The keys of this member's group.
+    ///
+    /// # Errors
+    /// If the registry has its metrics already.
+    pub fn new(member: Member, registry: &Registry) -> Result<Arc<Self>, prometheus::Error> {
+        let gauge = |name: &str, help: &str| {
+            let gauge = IntGauge::new(name, help)?;
+            registry.register(Box::new(gauge.clone())).map(|()| gauge)
+        };
+        Ok(Arc::new(Self {
+            member,
+            pinned: Arc::default(),
+            feed: Mutex::default(),
+            watchers: gauge("portolan_kv_watchers", "Watches of keys at this member.")?,
+            leases: gauge("portolan_kv_leases", "Leases; 0 except on the leader.")?,
+            stop: CancellationToken::new(),
+        }))
+    }
+
+    /// Reads one key.
+    ///
+    /// # Errors
+    /// The store's.
+    pub async fn get(&self, key: &Key, consistency: Consistency) -> Result<Option<Item>, KvError> {
+        Ok(Item::find(&self.member.state(consistency).await?, key))
+    }
+}

@@ -1,0 +1,115 @@
+//! A lease, and its records in the space `system`.
+//!
+//! | Key | Value | Written |
+//! |---|---|---|
+//! | `leases/granted/{id}` | the [`Lease`] | once, so guards on it fail only when the lease has ended |
+//! | `leases/renewed/{id}` | empty | by each keep-alive; it is deleted last, after the lease's keys |
+//! | `leases/keys/{id}/{key}` | empty | together with the key |
+//! | `leases/of/{key}` | the id | together with the key |
+//!
+//! The last two count only while they have the key's revision. So any other write takes a key from its lease, without
+//! knowing of leases.
+
+use std::fmt;
+use std::str::FromStr;
+
+use portolan_consensus::documents::Document;
+use portolan_consensus::{Record, Space, State, Txn};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+pub(crate) const GRANTED: &str = "leases/granted/";
+pub(crate) const RENEWED: &str = "leases/renewed/";
+
+/// Keeps keys for as long as it is renewed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Lease {
+    /// Its id.
+    pub id: LeaseId,
+    /// It lasts at least this long after the last acknowledged keep-alive was sent. Seconds.
+    pub ttl_s: u32,
+    /// The name of the token that has asked for it.
+    pub holder: String,
+}
+
+impl Lease {
+    /// The longest time to live: a year, in seconds.
+    pub const MAX_TTL_S: u32 = 365 * 24 * 3_600;
+}
+
+impl Document for Lease {}
+
+/// The id of a lease: 16 hexadecimal digits.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(try_from = "String", into = "String")]
+#[schemars(extend("pattern" = "^[0-9a-f]{16}$"))]
+pub struct LeaseId(pub(crate) u64);
+
+impl LeaseId {
+    pub(crate) fn granted(self) -> String {
+        format!("{GRANTED}{self}")
+    }
+
+    pub(crate) fn renewed(self) -> String {
+        format!("{RENEWED}{self}")
+    }
+
+    /// The prefix of the records that list its keys.
+    pub(crate) fn keys(self) -> String {
+        format!("leases/keys/{self}/")
+    }
+
+    /// The lease of a key that has this record.
+    pub(crate) fn of(state: &State, key: &str, record: &Record) -> Option<Self> {
+        let mark = state.get(Space::System, &lease_of(key));
+        let mark = mark.filter(|mark| mark.modified == record.modified)?;
+        str::from_utf8(&mark.value).ok()?.parse().ok()
+    }
+
+    /// Gives it a key that the transaction puts.
+    pub(crate) fn attach(self, txn: Txn, key: &str) -> Txn {
+        txn.put(Space::System, self.keys() + key, "").put(
+            Space::System,
+            lease_of(key),
+            self.to_string(),
+        )
+    }
+}
+
+/// The record that names a key's lease.
+pub(crate) fn lease_of(key: &str) -> String {
+    format!("leases/of/{key}")
+}
+
+impl fmt::Display for LeaseId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+impl FromStr for LeaseId {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let id = u64::from_str_radix(text, 16).ok().map(Self);
+        id.filter(|id| id.to_string() == text).ok_or_else(|| {
+            format!("{text:?} is not the id of a lease, which has 16 hexadecimal digits")
+        })
+    }
+}
+
+impl TryFrom<String> for LeaseId {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl From<LeaseId> for String {
+    fn from(id: LeaseId) -> Self {
+        id.to_string()
+    }
+}

@@ -1,0 +1,140 @@
+//! Grants, renews and ends leases.
+
+use portolan_consensus::documents::{decode, encode};
+use portolan_consensus::{Consistency, Error as StoreError, Key, Revision, Space, State, Txn};
+
+use crate::error::KvError;
+use crate::kv::Kv;
+use crate::lease::{GRANTED, Lease, LeaseId, lease_of};
+
+/// How many keys of a lease are deleted at one revision. With keys of 4 KiB, they fit into a transaction.
+const SWEPT_AT_ONCE: usize = 256;
+
+impl Kv {
+    /// Grants a lease.
+    ///
+    /// # Errors
+    /// [`KvError::Invalid`] for a time that is zero or longer than a year, and the store's.
+    pub async fn grant(&self, ttl_s: u32, holder: &str) -> Result<Lease, KvError> {
+        if !(1..=Lease::MAX_TTL_S).contains(&ttl_s) {
+            let message = format!("a lease lasts from a second to a year, not {ttl_s} s");
+            return Err(KvError::Invalid {
+                at: "ttl_s",
+                message,
+            });
+        }
+        let (id, holder) = (LeaseId(rand::random()), holder.to_owned());
+        let lease = Lease { id, ttl_s, holder };
+        let txn = Txn::new()
+            .guard(Space::System, id.renewed(), Revision::ZERO)
+            .put(Space::System, id.granted(), encode(&lease))
+            .put(Space::System, id.renewed(), "");
+        self.member.txn(txn).await?;
+        Ok(lease)
+    }
+
+    /// All leases, by id.
+    ///
+    /// # Errors
+    /// The store's.
+    pub async fn leases(&self) -> Result<Vec<Lease>, KvError> {
+        let state = self.member.state(Consistency::Linearizable).await?;
+        let all = state.range(Space::System, GRANTED, "");
+        all.map(|(key, record)| Ok(decode(key, &record.value)?))
+            .collect()
+    }
+
+    /// One lease.
+    ///
+    /// # Errors
+    /// [`KvError::NoLease`], and the store's.
+    pub async fn lease(&self, id: LeaseId) -> Result<Lease, KvError> {
+        let key = id.granted();
+        let record = self
+            .member
+            .get(Space::System, &key, Consistency::Linearizable);
+        let record = record.await?.ok_or(KvError::NoLease(id))?;
+        Ok(decode(&key, &record.value)?)
+    }
+
+    /// The keys that end with a lease.
+    ///
+    /// # Errors
+    /// The store's.
+    pub async fn keys_of(&self, id: LeaseId) -> Result<Vec<Key>, KvError> {
+        let state = self.member.state(Consistency::Linearizable).await?;
+        let prefix = id.keys();
+        let listed = state.range(Space::System, &prefix, "");
+        let keys = listed.map(|(entry, record)| (&entry[prefix.len()..], record.modified));
+        let keys = keys.filter(|(key, revision)| is_at(&state, Space::User, key, *revision));
+        Ok(keys.map(|(key, _)| key.into()).collect())
+    }
+
+    /// Lets a lease that this member has shown last for its whole time again.
+    ///
+    /// # Errors
+    /// [`KvError::NoLease`] if it has ended, and the store's.
+    pub async fn keep_alive(&self, &Lease { id, .. }: &Lease) -> Result<(), KvError> {
+        let granted = self.member.peek(Space::System, &id.granted());
+        let granted = granted.ok_or(KvError::NoLease(id))?;
+        let txn = Txn::new()
+            .guard(Space::System, id.granted(), granted.modified)
+            .put(Space::System, id.renewed(), "");
+        match self.member.txn(txn).await {
+            Err(StoreError::GuardFailed { .. }) => Err(KvError::NoLease(id)),
+            renewed => Ok(renewed.map(drop)?),
+        }
+    }
+
+    /// Ends a lease now, and returns when its keys are deleted. If this is interrupted, the leader completes it.
+    ///
+    /// # Errors
+    /// The store's.
+    pub async fn revoke(&self, id: LeaseId) -> Result<(), KvError> {
+        Ok(self.end(id, Txn::new()).await?)
+    }
+
+    /// Ends a lease if the guards of `condition` hold. It only deletes, so it works in a full store.
+    pub(crate) async fn end(&self, id: LeaseId, condition: Txn) -> Result<(), StoreError> {
+        // From here on, the lease gets no more keys and no keep-alive.
+        let end = condition.delete(Space::System, id.granted());
+        self.member.txn(end).await?;
+        loop {
+            let state = self.member.state(Consistency::Linearizable).await?;
+            if state.get(Space::System, &id.renewed()).is_none() {
+                return Ok(());
+            }
+            match self.member.txn(sweep(&state, id)).await {
+                // A key that was written meanwhile has left the lease, so this ends.
+                Ok(_) | Err(StoreError::GuardFailed { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}
+
+/// Deletes the next keys of a lease that has ended and, with the last of them, its last record.
+fn sweep(state: &State, id: LeaseId) -> Txn {
+    let prefix = id.keys();
+    let mut listed = state.range(Space::System, &prefix, "");
+    let mut txn = Txn::new();
+    for (entry, record) in listed.by_ref().take(SWEPT_AT_ONCE) {
+        let key = &entry[prefix.len()..];
+        for (space, key) in [(Space::User, key), (Space::System, &lease_of(key))] {
+            if is_at(state, space, key, record.modified) {
+                txn = txn.guard(space, key, record.modified).delete(space, key);
+            }
+        }
+        txn = txn.delete(Space::System, entry.clone());
+    }
+    match listed.next() {
+        Some(_) => txn,
+        None => txn.delete(Space::System, id.renewed()),
+    }
+}
+
+fn is_at(state: &State, space: Space, key: &str, revision: Revision) -> bool {
+    state
+        .get(space, key)
+        .is_some_and(|record| record.modified == revision)
+}

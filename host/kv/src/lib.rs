@@ -1,0 +1,36 @@
+//! The users' keys, with all that coordination needs: transactions, pages as of one revision, watches and leases.
+//!
+//! All of it rests on the store's one command, changes under guards, so the log has no entry of a new kind.
+//! - A *transaction* (`txn`) is decided on one state, and committed if what it has read is unchanged.
+//! - *Pages* (`pages`) come from a state that the member keeps for a while.
+//! - *Watchers* (`watcher`) share one reader of the changes (`feed`), which hands them out in batches (`batch`).
+//! - A *lease* (`lease`, `leases`) is renewed by a write, and ended by a write of the leader (`expiry`).
+
+#![forbid(unsafe_code)]
+
+mod batch;
+mod error;
+mod expiry;
+mod feed;
+mod item;
+mod kv;
+mod lease;
+mod leases;
+mod pages;
+mod pinned;
+mod position;
+mod txn;
+mod watcher;
+
+pub use batch::{Change, Changes};
+pub use error::KvError;
+pub use item::Item;
+pub use kv::Kv;
+pub use lease::{Lease, LeaseId};
+pub use pages::{Listing, Page};
+pub use position::Position;
+pub use txn::{Comparison, Expectation, MAX_STEPS, Outcome, Step, Transaction};
+pub use watcher::{News, Watcher};
+
+#[cfg(test)]
+mod tests;

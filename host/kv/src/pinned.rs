@@ -1,0 +1,41 @@
+//! States that are kept for the next page of a list.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use portolan_consensus::{Revision, State};
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+/// How long a client has to ask for the next page.
+const KEPT_FOR: Duration = Duration::from_secs(60);
+/// The most states. Each holds the memory of what has been overwritten since.
+const MOST: usize = 64;
+
+/// Each state, with the task that drops it.
+#[derive(Default)]
+pub(crate) struct Pinned(Mutex<BTreeMap<Revision, (State, AbortOnDropHandle<()>)>>);
+
+impl Pinned {
+    pub(crate) fn get(&self, revision: Revision) -> Option<State> {
+        self.0.lock().get(&revision).map(|(state, _)| state.clone())
+    }
+
+    pub(crate) fn keep(self: &Arc<Self>, state: State) {
+        let (pinned, revision) = (Arc::clone(self), state.revision());
+        let expiry = tokio::spawn(async move {
+            sleep(KEPT_FOR).await;
+            pinned.0.lock().remove(&revision);
+        });
+        let mut all = self.0.lock();
+        all.insert(revision, (state, AbortOnDropHandle::new(expiry)));
+        // Clients that only read first pages must not push out a long export, so one from the middle goes.
+        if all.len() > MOST
+            && let Some(middle) = all.keys().nth(MOST / 2).copied()
+        {
+            all.remove(&middle);
+        }
+    }
+}

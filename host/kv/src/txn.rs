@@ -1,0 +1,220 @@
+//! Transactions: compare, then one list of steps or the other, all at one revision.
+
+use std::collections::HashSet;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use portolan_consensus::{
+    Consistency, Error as StoreError, Key, Record, Revision, Space, State, Txn,
+};
+
+use crate::error::KvError;
+use crate::item::Item;
+use crate::kv::Kv;
+use crate::lease::{LeaseId, lease_of};
+
+/// The most comparisons of a transaction, and the most steps of each branch.
+pub const MAX_STEPS: usize = 128;
+/// The most bytes of values that one transaction returns.
+const MAX_READ: usize = 16 << 20;
+/// How long a transaction is decided anew because others change what it reads.
+const CONTENDS_FOR: Duration = Duration::from_secs(5);
+
+/// If all comparisons hold, the steps of `then` happen, otherwise those of `otherwise`.
+#[derive(Debug, Clone, Default)]
+pub struct Transaction {
+    /// The conditions.
+    pub compare: Vec<Comparison>,
+    /// What happens if all hold.
+    pub then: Vec<Step>,
+    /// What happens if one does not.
+    pub otherwise: Vec<Step>,
+}
+
+/// A condition on one key.
+#[derive(Debug, Clone)]
+pub struct Comparison(pub Key, pub Expectation);
+
+/// What a key is expected to be like.
+#[derive(Debug, Clone)]
+pub enum Expectation {
+    /// It was last put at this revision; zero if it does not exist.
+    Revision(Revision),
+    /// It has this value.
+    Value(Bytes),
+    /// It exists, or does not.
+    Exists(bool),
+}
+
+/// One step of a transaction.
+#[derive(Debug, Clone)]
+pub enum Step {
+    /// Reads a key as it was before the transaction.
+    Get(Key),
+    /// Sets a key's value, and the lease with which it ends.
+    Put(Key, Bytes, Option<LeaseId>),
+    /// Deletes a key, if it exists.
+    Delete(Key),
+}
+
+/// What a transaction has done.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Outcome {
+    /// Whether all comparisons held.
+    pub succeeded: bool,
+    /// The revision of its changes; without any, the revision that it has read.
+    pub revision: Revision,
+    /// What each [`Step::Get`] has found, in order.
+    pub items: Vec<Option<Item>>,
+}
+
+impl Kv {
+    /// Carries a transaction out.
+    ///
+    /// # Errors
+    /// [`KvError::Invalid`], [`KvError::NoLease`] and [`KvError::Contended`] have changed nothing. And the store's.
+    pub async fn transact(&self, transaction: &Transaction) -> Result<Outcome, KvError> {
+        transaction.check()?;
+        let began = Instant::now();
+        // The guards prove that the state was fresh enough, so a transaction that writes mostly needs one round.
+        let mut consistency = Consistency::Stale;
+        loop {
+            let decided = transaction.decide(&self.member.state(consistency).await?);
+            match decided {
+                Ok((outcome, txn)) if !txn.ops.is_empty() => match self.member.txn(txn).await {
+                    Err(StoreError::GuardFailed { key, .. }) if began.elapsed() > CONTENDS_FOR => {
+                        return Err(KvError::Contended(key));
+                    }
+                    Err(StoreError::GuardFailed { .. }) => {}
+                    committed => {
+                        let revision = committed?.revision;
+                        return Ok(Outcome {
+                            revision,
+                            ..outcome
+                        });
+                    }
+                },
+                _ if consistency == Consistency::Stale => {}
+                decided => return decided.map(|(outcome, _)| outcome),
+            }
+            consistency = Consistency::Linearizable;
+        }
+    }
+}
+
+impl Transaction {
+    fn check(&self) -> Result<(), KvError> {
+        let invalid = |at, message| Err(KvError::Invalid { at, message });
+        if self.compare.len() > MAX_STEPS {
+            return invalid(
+                "compare",
+                format!("at most {MAX_STEPS} comparisons are possible"),
+            );
+        }
+        for (at, steps) in [("then", &self.then), ("else", &self.otherwise)] {
+            if steps.len() > MAX_STEPS {
+                return invalid(at, format!("at most {MAX_STEPS} steps are possible"));
+            }
+            let mut changed = HashSet::new();
+            for step in steps {
+                let (Step::Get(key) | Step::Put(key, ..) | Step::Delete(key)) = step;
+                if changed.contains(key) {
+                    return invalid(
+                        at,
+                        format!(
+                            "the key {key:?} is used again after its change; leave one step out"
+                        ),
+                    );
+                }
+                if !matches!(step, Step::Get(_)) {
+                    changed.insert(key);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The outcome in this state, and its changes under guards for all that it has read.
+    fn decide(&self, state: &State) -> Result<(Outcome, Txn), KvError> {
+        let unchanged = |txn: Txn, key: &Key| {
+            txn.guard(
+                Space::User,
+                key.clone(),
+                revision(state.get(Space::User, key)),
+            )
+        };
+        let failed = self.compare.iter().find(|it| !it.holds(state));
+        let (deciding, steps, at) = match failed {
+            None => (&self.compare[..], &self.then, "then"),
+            Some(failed) => (std::slice::from_ref(failed), &self.otherwise, "else"),
+        };
+        let mut txn = deciding.iter().map(|it| &it.0).fold(Txn::new(), unchanged);
+        let mut items = Vec::new();
+        for step in steps {
+            txn = match step {
+                Step::Get(key) => {
+                    items.push(Item::find(state, key));
+                    unchanged(txn, key)
+                }
+                Step::Delete(key) => detach(txn, state, key).delete(Space::User, key.clone()),
+                Step::Put(key, value, lease) => {
+                    let txn = detach(txn, state, key).put(Space::User, key.clone(), value.clone());
+                    attach(txn, state, key, *lease)?
+                }
+            };
+        }
+        if items
+            .iter()
+            .flatten()
+            .map(|item| item.value.len())
+            .sum::<usize>()
+            > MAX_READ
+        {
+            let message = format!(
+                "the values have more than {} MiB; get fewer keys",
+                MAX_READ >> 20
+            );
+            return Err(KvError::Invalid { at, message });
+        }
+        let outcome = Outcome {
+            succeeded: failed.is_none(),
+            revision: state.revision(),
+            items,
+        };
+        Ok((outcome, txn))
+    }
+}
+
+impl Comparison {
+    fn holds(&self, state: &State) -> bool {
+        let record = state.get(Space::User, &self.0);
+        match &self.1 {
+            Expectation::Revision(expected) => revision(record) == *expected,
+            Expectation::Value(value) => record.is_some_and(|record| record.value == *value),
+            Expectation::Exists(exists) => record.is_some() == *exists,
+        }
+    }
+}
+
+fn revision(record: Option<&Record>) -> Revision {
+    record.map_or(Revision::ZERO, |record| record.modified)
+}
+
+fn attach(txn: Txn, state: &State, key: &str, lease: Option<LeaseId>) -> Result<Txn, KvError> {
+    let Some(id) = lease else { return Ok(txn) };
+    let granted = state.get(Space::System, &id.granted());
+    let granted = granted.ok_or(KvError::NoLease(id))?;
+    Ok(id
+        .attach(txn, key)
+        .guard(Space::System, id.granted(), granted.modified))
+}
+
+/// Deletes the records that a change of the key makes void, so that they do not pile up under a long lease.
+fn detach(txn: Txn, state: &State, key: &Key) -> Txn {
+    match Item::find(state, key).and_then(|item| item.lease) {
+        Some(id) => txn
+            .delete(Space::System, id.keys() + key)
+            .delete(Space::System, lease_of(key)),
+        None => txn,
+    }
+}

@@ -1,0 +1,122 @@
+//! Log lines as entries of the journal, with their fields (systemd.io/JOURNAL_NATIVE_PROTOCOL).
+//!
+//! The message has the fields, too. `tracing-journald` leaves them out, so that `journalctl` would show that
+//! something fails, and not what or why.
+
+use std::env;
+use std::fmt::{Debug, Write as _};
+use std::fs::File;
+use std::io::Write as _;
+use std::io::stderr;
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::net::UnixDatagram;
+use std::path::PathBuf;
+
+use tracing::field::{Field, Visit};
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::layer::{Context, Layer};
+
+const SOCKET: &str = "/run/systemd/journal/socket";
+
+/// Sends each event to journald.
+pub(crate) struct Journal {
+    socket: UnixDatagram,
+    path: PathBuf,
+}
+
+impl Journal {
+    /// The journal, if stderr leads there.
+    pub(crate) fn of_stderr() -> Option<Self> {
+        logs_to_journal().then(|| Self::at(SOCKET.into()))?
+    }
+
+    fn at(path: PathBuf) -> Option<Self> {
+        let socket = UnixDatagram::unbound().ok()?;
+        Some(Self { socket, path })
+    }
+}
+
+/// Whether stderr leads to the journal. The variable alone may be inherited (systemd.exec(5)).
+fn logs_to_journal() -> bool {
+    let file = stderr().as_fd().try_clone_to_owned();
+    let file = file.and_then(|file| File::from(file).metadata());
+    file.is_ok_and(|file| {
+        env::var("JOURNAL_STREAM") == Ok(format!("{}:{}", file.dev(), file.ino()))
+    })
+}
+
+impl<S: Subscriber> Layer<S> for Journal {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let priority = match *event.metadata().level() {
+            Level::ERROR => "3",
+            Level::WARN => "4",
+            Level::INFO => "6",
+            _ => "7",
+        };
+        let mut entry = Entry::default();
+        event.record(&mut entry);
+        let message = std::mem::take(&mut entry.message);
+        entry.add("MESSAGE", &message);
+        entry.add("PRIORITY", priority);
+        entry.add("SYSLOG_IDENTIFIER", "portolan");
+        entry.add("TARGET", event.metadata().target());
+        if self.socket.send_to(&entry.fields, &self.path).is_err() {
+            // Too large for a datagram, or the socket is out of reach.
+            let _ = writeln!(stderr(), "<{priority}>{message}");
+        }
+    }
+}
+
+#[derive(Default)]
+struct Entry {
+    message: String,
+    fields: Vec<u8>,
+}
+
+impl Entry {
+    /// Each value has its length before it, so it may have line breaks.
+    fn add(&mut self, name: &str, value: &str) {
+        let length = (value.len() as u64).to_le_bytes();
+        self.fields
+            .extend([name.as_bytes(), b"\n", &length, value.as_bytes(), b"\n"].concat());
+    }
+}
+
+impl Visit for Entry {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        if field.name() == "message" {
+            return self.message.insert_str(0, value);
+        }
+        // Writing to a string does not fail.
+        let _ = write!(self.message, " {field}={value}");
+        let name = field.name().to_uppercase().replace('.', "_");
+        self.add(&format!("PORTOLAN_{name}"), value);
+    }
+
+    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
+        self.record_str(field, &format!("{value:?}"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing_subscriber::layer::SubscriberExt as _;
+
+    use super::*;
+
+    #[test]
+    fn fields_are_in_the_entry_and_in_its_message() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("socket");
+        let journald = UnixDatagram::bind(&path).unwrap();
+        let log = tracing_subscriber::registry().with(Journal::at(path));
+        tracing::subscriber::with_default(log, || tracing::warn!(zone = "a\nb", "fails"));
+        let mut entry = [0; 512];
+        let length = journald.recv(&mut entry).unwrap();
+        let entry = String::from_utf8_lossy(&entry[..length]).replace("\0\0\0\0\0\0\0", "|");
+        let expected =
+            "PORTOLAN_ZONE\n\x03|a\nb\nMESSAGE\n\x0e|fails zone=a\nb\nPRIORITY\n\x01|4\n";
+        assert!(entry.starts_with(expected), "{entry:?}");
+    }
+}

@@ -1,0 +1,55 @@
+//! What a service of `Type=notify` tells systemd (sd_notify(3)). Without systemd, nothing happens.
+
+use std::env;
+use std::time::Duration;
+
+use portolan_consensus::Member;
+use sd_notify::NotifyState;
+use tokio::time::sleep;
+
+/// How often the line in `systemctl status` is brought up to date.
+const STATUS_EVERY: Duration = Duration::from_secs(5);
+
+/// The member serves. It does not wait for a leader: the first of three members to start has none.
+pub(crate) fn started() {
+    notify(NotifyState::Ready);
+}
+
+pub(crate) fn stopping() {
+    notify(NotifyState::Stopping);
+}
+
+/// Keeps the status current, and the watchdog calm while the runtime runs. A restart brings back no lost majority,
+/// so the watchdog does not depend on one.
+pub(crate) async fn report(member: Member) {
+    if env::var_os("NOTIFY_SOCKET").is_none() {
+        return;
+    }
+    let watchdog = async {
+        while let Some(limit) = sd_notify::watchdog_enabled() {
+            notify(NotifyState::Watchdog);
+            sleep(limit / 3).await;
+        }
+    };
+    let status = async {
+        loop {
+            let state = match member.ready().await {
+                Err(reason) => format!("is not ready: {reason}").replace('\n', " "),
+                Ok(()) if member.leadership().borrow().is_self => "leads".to_owned(),
+                Ok(()) => "follows".to_owned(),
+            };
+            notify(NotifyState::Status(&format!(
+                "member {} {state}",
+                member.id()
+            )));
+            sleep(STATUS_EVERY).await;
+        }
+    };
+    tokio::join!(watchdog, status);
+}
+
+fn notify(state: NotifyState<'_>) {
+    if let Err(error) = sd_notify::notify(&[state]) {
+        tracing::debug!(%error, "cannot notify systemd");
+    }
+}

@@ -1,0 +1,48 @@
+//! The way of a trace through the store: from a write to the work that it causes on the leader.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use opentelemetry::Context;
+use opentelemetry::trace::{SpanContext, TraceContextExt as _};
+use parking_lot::Mutex;
+use tracing::Span;
+use tracing_opentelemetry::OpenTelemetrySpanExt as _;
+
+/// How many written keys are remembered. Workers take theirs within milliseconds.
+const KEPT: usize = 256;
+
+static WRITTEN: Mutex<VecDeque<(Arc<str>, Cause)>> = Mutex::new(VecDeque::new());
+
+/// A traced write.
+#[derive(Debug, Clone)]
+pub struct Cause(SpanContext);
+
+impl Cause {
+    /// Remembers that this span is about to write these keys.
+    pub fn remember<'a>(span: &Span, keys: impl Iterator<Item = &'a Arc<str>>) {
+        if span.is_disabled() {
+            return;
+        }
+        for key in keys.take(KEPT) {
+            let cause = Self(span.context().span().span_context().clone());
+            let mut written = WRITTEN.lock();
+            written.retain(|(known, _)| known != key);
+            written.push_front((key.clone(), cause));
+            written.truncate(KEPT);
+        }
+    }
+
+    /// The last traced write of a key, once.
+    pub fn take(key: &str) -> Option<Self> {
+        let mut written = WRITTEN.lock();
+        let at = written.iter().position(|(known, _)| **known == *key)?;
+        written.remove(at).map(|(_, cause)| cause)
+    }
+
+    /// Makes a new span a part of the write's trace.
+    pub fn leads_to(self, span: &Span) {
+        // It fails only where nothing is exported.
+        let _ = span.set_parent(Context::new().with_remote_span_context(self.0));
+    }
+}

@@ -1,0 +1,100 @@
+"""Every operation works as its example shows it, and answers as it is described."""
+
+import subprocess
+
+from examples import examples
+from harness import PLUGINS, PORTOLAN, Process, eventually
+
+
+def test_every_operation_works_as_described(tmp_path):
+    with examples(tmp_path) as api:
+        api.furnish()
+        for part in (keys, dns, clusters, plugins, members, the_rest):
+            part(api)
+        assert api.sent == set(api.operations)
+
+
+def keys(api):
+    api.all("write read read_all get_key run_transaction run_transaction")
+    lease = api.send("grant_lease")["id"]
+    api.send("put_key", query={"lease": lease}, body=b"\xff")
+    api.all("get_key list_keys list_leases")
+    for name in ("get_lease", "keep_lease_alive", "revoke_lease"):
+        api.send(name, id=lease)
+    api.send("watch_keys", query={"from": 0})
+    api.send("delete_key")
+
+
+def dns(api):
+    api.all("patch_provider check_provider patch_site patch_service drain_site resume_site test_webhook")
+    api.send("force_site_up_or_down", query={"to": "up"})
+    api.all("plan_zones apply_zones_now")
+    eventually("a change", lambda: api.send("get_history_of_zone")["changes"])
+    api.all("list_providers get_provider list_zones get_desired_records get_history_of_all_zones get_state_of_zones")
+    api.all("list_sites get_site list_services get_service list_webhooks get_webhook get_state_of_survivor_mode")
+    api.all("read_events_of_sites get_status get_badge get_status_page update_cluster_info")
+    assert api.send("get_cluster_info")["statusCode"] == 200
+    api.send("read_events_of_sites", query={"watch": "true"})
+    api.all("delete_webhook delete_service delete_site")
+    api.send("delete_provider", query={"force": "true"})
+    api.send("stop_serving_zone")
+
+
+def clusters(api):
+    def nodes():
+        return {node["addr"]: node for node in api.send("list_nodes")["data"]["nodes"]}
+
+    def is_at_rest():
+        return all(it["state"] in ("done", "cancelled") for it in api.send("list_migrations")["data"]["migrations"])
+
+    api.all("get_leader list_namespaces list_clusters list_shards get_shard patch_shard push_topology")
+    api.all("put_settings_of_cluster get_settings_of_cluster")
+    api.send("get_cluster", query={"status": "true"})
+    api.send("set_address_of_node", id=nodes()["127.0.0.1:7003"]["id"])
+    api.send("delete_shard", shard=1)
+    api.soon("create_shard")
+    api.soon("migrate_slots")
+    long = api.send("migrate_slots", body={"target": 1, "slot": "100-16000"})["migrations"][0]
+    api.send("change_migration", id=long)
+    api.soon("change_migration", id=long, action="cancel")
+    eventually("the migrations", is_at_rest)
+    api.all("rebalance list_plans get_plan explain_plan apply_plan")
+    eventually("the plan", is_at_rest)
+    api.all("delete_cluster")
+    api.soon("import_cluster")
+    api.soon("fail_over")
+    api.soon("delete_node", id=nodes()["127.0.0.1:7001"]["id"])
+    api.all("read_events_of_cluster start_automatic_rebalancing get_automatic_rebalancing stop_automatic_rebalancing")
+    for port in ("7002", "7003"):
+        subprocess.run(["redis-cli", "-p", port, "config", "set", "requirepass", "the-new-password"], check=True)
+    api.all("put_password_of_cluster delete_cluster delete_namespace")
+
+
+def plugins(api):
+    # An empty custom section makes it another version.
+    second = api.send("install_plugin", body=(PLUGINS / "even-slots.wasm").read_bytes() + b"\0\2\1x")
+    api.all("list_plugins get_plugin get_log_of_plugin roll_back_plugin")
+    api.send("accept_held_plugin", query={"digest": second["digest"]})
+    api.send("remove_plugin")
+
+
+def members(api):
+    folder = api.daemon.folder
+    standby = [PORTOLAN, "serve", "--standby", "--id", 2, "--listen", "127.0.0.1:21002", "--data", folder / "second"]
+    with Process(standby, folder / "second.log"):
+        for name in ("add_member", "add_learner", "promote_learner", "demote_voter", "change_membership"):
+            api.soon(name)
+        api.all("add_or_remove_peer set_address_of_member list_members list_peers get_raft_metrics")
+        for name in ("make_member_leader", "transfer_leadership", "remove_member"):
+            api.soon(name)
+    # Only members speak these, so only their refusals are seen here.
+    api.send("join_by_invitation", body={}, status=400)
+    api.send("welcome_standby", body={}, status=400)
+    api.send("connect_as_member", status=426)
+
+
+def the_rest(api):
+    api.all("identify_client list_tokens revoke_token list_roles delete_role read_audit invite_member")
+    api.all("get_front_page get_greeting get_greeting_with_slash check_liveness check_readiness get_metrics")
+    api.all("download_backup rotate_certificate_authority list_certificates rotate_cluster_key get_state_of_cluster_key")
+    assert api.send("describe_api") == api.schema.raw_schema
