@@ -111,6 +111,21 @@ plugins: targets
 	@for plugin in $(PLUGINS); do \
 	  cp -u "target/$(WASM)/plugin/portolan_$$(echo $$plugin | tr - _).wasm" $(DIST)/$$plugin.wasm; done
 
+.PHONY: monitoring package package-test
+
+## The dashboards and alert rules, against a real Prometheus. Needs a built daemon, or $PORTOLAN, and the plugins.
+monitoring: packages
+	PYTHONPATH=tests/python $$(tests/python.sh tests/python) -m pytest -q -p no:cacheprovider tests/monitoring
+
+## A .deb, an .rpm and an SBOM, in target/dist. `make package FORMATS=deb` needs no rpmbuild.
+package: plugins
+	cargo build --locked --release --workspace --bin portolan
+	host/portolan/package/build.sh target/dist $(or $(FORMATS),deb rpm)
+
+## The packages under a real systemd, and the commands of the manifests. Needs root, and the same as `monitoring`.
+package-test: packages
+	PYTHONPATH=tests/python $$(tests/python.sh tests/python) -m pytest -q -p no:cacheprovider tests/package
+
 ## What a fresh machine lacks: the compiler's targets, and the Debian packages that tests need.
 targets:
 	@tests/setup.sh build

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::dns::{bind, cluster_with_plugins, in_sync};
 
-const DASHBOARD: &str = include_str!("../../examples/grafana/portolan-dns.json");
+const DASHBOARD: &str = include_str!("../../examples/monitoring/grafana/portolan-dns.json");
 const ZONE: &str = "example.com";
 /// In survivor mode.
 const LONE_ZONE: &str = "example.net";

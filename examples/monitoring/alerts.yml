@@ -1,0 +1,293 @@
+# Alert rules for Prometheus. docs/runbook.md has an entry for each.
+#
+# They expect one job for each group, with all its members, and a name that begins with "portolan".
+groups:
+  - name: portolan-members
+    rules:
+      - alert: PortolanNotScraped
+        expr: max by (job) (up{job=~"portolan.*"}) == 0 or absent(up{job=~"portolan.*"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus reaches no member of a group, or has no job for Portolan."
+          runbook: docs/runbook.md#portolannotscraped
+
+      - alert: PortolanMemberDown
+        expr: up{job=~"portolan.*"} == 0 and on (job) up == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus does not reach member {{ $labels.instance }}."
+          runbook: docs/runbook.md#portolanmemberdown
+
+      - alert: PortolanNoLeader
+        expr: |
+          min by (job) (portolan_trouble{kind="no-leader"}) > 0
+          or max by (job) (portolan_trouble{kind="no-quorum"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has no leader with a majority, so nothing can be changed."
+          runbook: docs/runbook.md#portolannoleader
+
+      - alert: PortolanMemberUnavailable
+        expr: |
+          max by (job, kind) (portolan_trouble{kind=~"member-silent|member-not-ready|member-removed|member-mix-up"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member of {{ $labels.job }} takes no part in the group ({{ $labels.kind }})."
+          runbook: docs/runbook.md#portolanmemberunavailable
+
+      - alert: PortolanLeaderFlapping
+        expr: max by (job) (increase(portolan_raft_leader_changes_total[15m])) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} changed its leader more than 5 times in 15 minutes."
+          runbook: docs/runbook.md#portolanleaderflapping
+
+      - alert: PortolanRaftProfile
+        expr: max by (job, kind) (portolan_trouble{kind="raft-profile"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The Raft timeouts of {{ $labels.job }} do not fit its network."
+          runbook: docs/runbook.md#portolanraftprofile
+
+      - alert: PortolanDiskFailing
+        expr: max by (job, kind) (portolan_trouble{kind="disk"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A member of {{ $labels.job }} cannot write its data directory."
+          runbook: docs/runbook.md#portolandiskfailing
+
+      - alert: PortolanDiskSlow
+        expr: |
+          histogram_quantile(0.99, sum by (job, instance, le) (rate(portolan_raft_log_fsync_seconds_bucket[5m]))) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Log writes on {{ $labels.instance }} take more than 250 ms."
+          runbook: docs/runbook.md#portolandiskslow
+
+      - alert: PortolanStoreNearlyFull
+        # The number is the default of limits.max_live_bytes.
+        expr: max by (job) (portolan_store_live_bytes) > 0.8 * 2147483648
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store of {{ $labels.job }} is more than 80 % full."
+          runbook: docs/runbook.md#portolanstorenearlyfull
+
+      - alert: PortolanFilesRunningOut
+        expr: process_open_fds{job=~"portolan.*"} / process_max_fds > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses more than 80 % of its file descriptors."
+          runbook: docs/runbook.md#portolanfilesrunningout
+
+      - alert: PortolanRequestsFailing
+        expr: |
+          sum by (job, instance) (rate(portolan_http_requests_total{status=~"5..",route!="/readyz"}[5m]))
+          / sum by (job, instance) (rate(portolan_http_requests_total{route!="/readyz"}[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} answers more than 5 % of its requests with 5xx."
+          runbook: docs/runbook.md#portolanrequestsfailing
+
+      - alert: PortolanCertificateEnding
+        expr: max by (job, kind) (portolan_trouble{kind="member-certificate"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of a member of {{ $labels.job }} ends soon, or is refused."
+          runbook: docs/runbook.md#portolancertificateending
+
+      - alert: PortolanBackupFailed
+        expr: max by (job, kind) (portolan_trouble{kind="backup-failed"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member of {{ $labels.job }} cannot write its backup."
+          runbook: docs/runbook.md#portolanbackupfailed
+
+      - alert: PortolanWorkerFailing
+        expr: max by (job, kind) (portolan_trouble{kind="worker-failing"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Background work of the leader of {{ $labels.job }} keeps failing."
+          runbook: docs/runbook.md#portolanworkerfailing
+
+      - alert: PortolanUnknownTrouble
+        expr: max by (job, kind) (portolan_trouble{kind="unknown"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The leader of {{ $labels.job }} cannot tell what is in trouble."
+          runbook: docs/runbook.md#portolanunknowntrouble
+
+      - alert: PortolanPanicked
+        expr: increase(portolan_panics_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A task panicked on {{ $labels.instance }}."
+          runbook: docs/runbook.md#portolanpanicked
+
+  - name: portolan-dns
+    rules:
+      - alert: PortolanServiceUnserved
+        expr: max by (job, kind) (portolan_trouble{kind="service-unserved"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No site serves a service of {{ $labels.job }}, or some of its lines."
+          runbook: docs/runbook.md#portolanserviceunserved
+
+      - alert: PortolanSiteDown
+        expr: max by (job, kind) (portolan_trouble{kind=~"site-down|service-down"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A site of {{ $labels.job }} fails its checks ({{ $labels.kind }})."
+          runbook: docs/runbook.md#portolansitedown
+
+      - alert: PortolanSiteUnknown
+        expr: max by (job, kind) (portolan_trouble{kind=~"site-unknown|address-unconfirmed"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The state or the address of a site of {{ $labels.job }} is unknown ({{ $labels.kind }})."
+          runbook: docs/runbook.md#portolansiteunknown
+
+      - alert: PortolanZoneFailing
+        expr: max by (job, kind) (portolan_trouble{kind="zone-failing"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "A zone of {{ $labels.job }} cannot be read or changed, so its lines cannot move."
+          runbook: docs/runbook.md#portolanzonefailing
+
+      - alert: PortolanZoneBehind
+        expr: time() - max by (job, zone) (portolan_dns_last_good_reconcile_timestamp_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Zone {{ $labels.zone }} has not been in its desired state for 15 minutes."
+          runbook: docs/runbook.md#portolanzonebehind
+
+      - alert: PortolanZoneNeedsDecision
+        expr: max by (job, kind) (portolan_trouble{kind=~"record-refused|zone-abandoned"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A zone of {{ $labels.job }} waits for an operator ({{ $labels.kind }})."
+          runbook: docs/runbook.md#portolanzoneneedsdecision
+
+      - alert: PortolanSurvivorMode
+        expr: sum by (job, zone) (portolan_dns_survivor_lines) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member steers zone {{ $labels.zone }} without a quorum."
+          runbook: docs/runbook.md#portolansurvivormode
+
+  - name: portolan-clusters
+    rules:
+      - alert: PortolanNodeDown
+        expr: max by (job, namespace, cluster) (portolan_shards_nodes{state="down"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of {{ $labels.namespace }}/{{ $labels.cluster }} does not answer."
+          runbook: docs/runbook.md#portolannodedown
+
+      - alert: PortolanFailover
+        expr: |
+          sum by (job, namespace, cluster) (
+            increase(portolan_shards_events_total{kind="failover"}[10m]) > 0
+            # The first failover creates the series, which is no increase. A gap in the scrapes does not count.
+            or (
+              portolan_shards_events_total{kind="failover"}
+              unless portolan_shards_events_total{kind="failover"} offset 10m
+              unless on (job, instance) up offset 10m == 0
+            )
+          )
+        labels: {severity: info}
+        annotations:
+          summary: "A shard of {{ $labels.namespace }}/{{ $labels.cluster }} has a new master."
+          runbook: docs/runbook.md#portolanfailover
+
+      - alert: PortolanClusterNotProbed
+        expr: time() - max by (job, namespace, cluster) (portolan_shards_last_probe_timestamp_seconds) > 180
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }} is not probed, so a failed master is not replaced."
+          runbook: docs/runbook.md#portolanclusternotprobed
+
+      - alert: PortolanReplicaUnfit
+        expr: max by (job, kind) (portolan_trouble{kind=~"replica-behind|needs-resync"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A replica that {{ $labels.job }} manages cannot take over ({{ $labels.kind }})."
+          runbook: docs/runbook.md#portolanreplicaunfit
+
+      - alert: PortolanTopologyConflict
+        expr: max by (job, kind) (portolan_trouble{kind="version-conflict"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node has a newer topology than the store of {{ $labels.job }}."
+          runbook: docs/runbook.md#portolantopologyconflict
+
+      - alert: PortolanMigrationStuck
+        expr: max by (job, kind) (portolan_trouble{kind=~"migration-stalled|migration-failed"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A migration of {{ $labels.job }} makes no progress ({{ $labels.kind }})."
+          runbook: docs/runbook.md#portolanmigrationstuck
+
+  - name: portolan-plugins
+    rules:
+      - alert: PortolanPluginFailed
+        expr: max by (job, kind) (portolan_trouble{kind="plugin-failed"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A plugin of {{ $labels.job }} does not run."
+          runbook: docs/runbook.md#portolanpluginfailed
+
+      - alert: PortolanPluginSuspended
+        expr: |
+          max by (job, plugin, binding, function) (
+            # A former leader keeps its last value, because it makes no further calls.
+            portolan_plugin_breaker_open and on (job, instance) portolan_raft_is_leader == 1
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.function }} of plugin {{ $labels.plugin }} keeps failing for {{ $labels.binding }}."
+          runbook: docs/runbook.md#portolanpluginsuspended
+
+      - alert: PortolanPluginsDiffer
+        expr: max by (job, kind) (portolan_trouble{kind="plugins-differ"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The members of {{ $labels.job }} have different plugins."
+          runbook: docs/runbook.md#portolanpluginsdiffer
+
+      - alert: PortolanPluginHeld
+        expr: max by (job, kind) (portolan_trouble{kind="plugin-held"}) > 0
+        for: 30m
+        labels: {severity: info}
+        annotations:
+          summary: "A new version of a plugin of {{ $labels.job }} waits to be accepted."
+          runbook: docs/runbook.md#portolanpluginheld

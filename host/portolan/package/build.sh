@@ -1,0 +1,121 @@
+#!/usr/bin/env bash
+# Packs a daemon and its plugins, which are already built, as a .deb and an .rpm with an SBOM.
+#
+#   PORTOLAN               the daemon, which must run on this machine [target/release/portolan]
+#   PORTOLAN_PLUGIN_FILES  the directory of plugins [plugins/dist]
+#   PACKAGE_REVISION       the number behind the version [1]
+#   PACKAGE_MAINTAINER     NAME <ADDRESS> [a placeholder]
+#   PACKAGE_COMPRESSION    xz, or none for tests [xz]
+#   SOURCE_DATE_EPOCH      the time of all files [that of the last commit]
+set -euo pipefail
+umask 022
+
+fail() {
+  echo "$*" >&2
+  exit 2
+}
+
+[ $# -ge 2 ] || fail "usage: $0 DIRECTORY deb|rpm..."
+here=$(cd "$(dirname "$0")" && pwd)
+root=$(realpath "$here/../../..")
+output=$(realpath -m "$1")
+formats=("${@:2}")
+daemon=${PORTOLAN:-$root/target/release/portolan}
+plugins=("${PORTOLAN_PLUGIN_FILES:-$root/plugins/dist}"/*.wasm)
+revision=${PACKAGE_REVISION:-1}
+compression=${PACKAGE_COMPRESSION:-xz}
+export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || date +%s)}
+
+[ -x "$daemon" ] || fail "there is no daemon at $daemon: run 'make package', or set PORTOLAN"
+[ -f "${plugins[0]}" ] || fail "there is no ${plugins[0]}: run 'make plugins', or set PORTOLAN_PLUGIN_FILES"
+for format in "${formats[@]}"; do
+  case $format in
+    deb) command -v dpkg-shlibdeps >/dev/null || fail "a .deb needs the package dpkg-dev" ;;
+    rpm) command -v rpmbuild >/dev/null || fail "an .rpm needs rpmbuild: the package rpm, or rpm-build on Fedora" ;;
+    *) fail "there is no format $format, only deb and rpm" ;;
+  esac
+done
+case $compression in
+  xz) rpm_payload=w6.xzdio ;;
+  none) rpm_payload=w.ufdio ;;
+  *) fail "PACKAGE_COMPRESSION is xz or none, not $compression" ;;
+esac
+
+# With a tilde, both package managers sort a pre-release before its release.
+version=$("$daemon" --version | cut -d' ' -f2 | tr - '~')
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+tree=$work/tree
+
+# Writes its input to a file of the tree.
+put() {
+  mkdir -p "$(dirname "$tree/$1")"
+  cat >"$tree/$1"
+}
+
+stage() {
+  local share=$tree/usr/share
+  install -d "$tree/usr/bin" "$share/man/man1" "$share/doc/portolan"
+  strip -o "$tree/usr/bin/portolan" "$daemon"
+  install -D -m 644 -t "$share/portolan/plugins" "${plugins[@]}"
+  install -D -m 644 -t "$tree/etc/portolan" "$here/portolan.toml" "$root/examples/lines.txt"
+  put usr/lib/systemd/system/portolan.service <"$here/portolan.service"
+  put usr/lib/sysusers.d/portolan.conf <"$here/sysusers.conf"
+  put usr/lib/tmpfiles.d/portolan.conf <"$here/tmpfiles.conf"
+
+  "$daemon" completions bash | put usr/share/bash-completion/completions/portolan
+  "$daemon" completions fish | put usr/share/fish/vendor_completions.d/portolan.fish
+  "$daemon" completions zsh | put usr/share/zsh/site-functions/_portolan
+  "$daemon" man "$share/man/man1" >/dev/null
+  gzip -9n "$share"/man/man1/*.1
+
+  cp -r --no-preserve=mode "$root/examples/monitoring" "$share/portolan"
+  cp -r --no-preserve=mode "$root/README.md" "$root/CHANGELOG.md" "$root/docs" "$share/doc/portolan"
+  python3 "$here/sbom.py" "$tree/usr/bin/portolan" "${plugins[@]}" | put usr/share/portolan/sbom.cdx.json
+  find "$tree" -exec touch --date "@$SOURCE_DATE_EPOCH" {} +
+}
+
+pack_deb() {
+  local deb=$work/debian/portolan libraries
+  mkdir -p "$deb/DEBIAN"
+  cp -al "$tree/." "$deb"
+  mv "$deb/usr/share/zsh/site-functions" "$deb/usr/share/zsh/vendor-completions"
+  install -m 644 "$here/debian/copyright" "$deb/usr/share/doc/portolan"
+  install "$here"/debian/{postinst,prerm,postrm} "$deb/DEBIAN"
+  find "$deb/etc" -type f -printf '/etc/%P\n' | sort >"$deb/DEBIAN/conffiles"
+  (cd "$deb" && find usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
+  # dpkg-shlibdeps runs only in what looks like a source package.
+  touch "$work/debian/control"
+  libraries=$(cd "$work" && dpkg-shlibdeps -O "$deb/usr/bin/portolan" | sed 's/^shlibs:Depends=//')
+  cat >"$deb/DEBIAN/control" <<END
+Package: portolan
+Version: $version-$revision
+Architecture: $(dpkg --print-architecture)
+Maintainer: ${PACKAGE_MAINTAINER:-The Portolan maintainers <maintainers@portolan.invalid>}
+Installed-Size: $(du -sk --apparent-size "$tree" | cut -f1)
+Depends: ${libraries:+$libraries, }ca-certificates, systemd | systemd-sysusers, systemd | systemd-tmpfiles
+Section: net
+Priority: optional
+Description: control plane for DNS lines and sharded clusters
+$(sed 's/^/ /' "$here/description.txt")
+END
+  dpkg-deb --root-owner-group "-Z$compression" --build "$deb" "$output" >/dev/null
+}
+
+pack_rpm() {
+  rpmbuild --quiet -bb "$here/portolan.spec" \
+    --define "_topdir $work/rpm" --define "_dbpath $work/rpm/db" --define "_sourcedir $here" \
+    --define "_binary_payload $rpm_payload" \
+    --define "_buildhost localhost" --define "use_source_date_epoch_as_buildtime 1" \
+    --define "portolan_tree $tree" --define "portolan_version $version" --define "portolan_revision $revision"
+  mv "$work"/rpm/RPMS/*/*.rpm "$output"
+}
+
+mkdir -p "$output"
+stage
+for format in "${formats[@]}"; do
+  "pack_$format"
+done
+cp "$tree/usr/share/portolan/sbom.cdx.json" "$output/portolan-$version.cdx.json"
+cd "$output"
+sha256sum portolan[-_]"$version"* | tee SHA256SUMS
