@@ -6,7 +6,10 @@ DIST      := plugins/dist
 WASM      := wasm32-wasip2
 # One process per test where cargo-nextest is installed, cargo's own runner otherwise.
 RUNNER    := $(shell cargo nextest --version >/dev/null 2>&1 && echo nextest run || echo test)
+# The suites whose clients are not written in Rust, the longest first.
+SUITES    := console api gateways monitoring
 
+.PHONY: $(SUITES) daemon screenshots openapi package package-test
 .PHONY: run test conformance examples wit fuzz doc sdk fixtures simulate faults bench gate lint format licences plugins targets packages powerdns valkey fmt clean
 
 ## Build everything and start a group of one on 127.0.0.1:8420, its data in ./portolan-data, that also
@@ -16,9 +19,35 @@ run: plugins
 	PORTOLAN_DNS_LINES=examples/lines.txt PORTOLAN_PLUGINS_TRUST=directory \
 	  target/debug/portolan serve --plugins $(DIST) --dns-listen 127.0.0.1:8453
 
-## All tests: units, then the real daemon against real servers.
+## All tests: units, then the real daemon against real servers and real clients.
 test: packages plugins
 	cargo $(RUNNER) --workspace $(WRAPPER)
+	$(MAKE) --jobs=2 --keep-going --output-sync --no-print-directory $(SUITES)
+
+## The console in Chromium; the gateways with lego, certbot and Pebble; dashboards and alerts with Prometheus.
+console gateways monitoring: daemon
+	tests/suite.sh $@
+
+console: target/console-tools/package-lock.json
+target/console-tools/package-lock.json: tests/console/package.json
+	mkdir -p $(@D) && cp $< $(@D)
+	npm install --silent --no-audit --no-fund --ignore-scripts --prefix $(@D) && touch $@
+
+## Copy the screenshots of the console's tests to the documentation.
+screenshots: console
+	cp target/console/*.webp docs/console
+
+## The API against its description, in a network of its own: `SCHEMATHESIS='--max-examples 100' make api` fuzzes more.
+api: daemon
+	tests/suite.sh api unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' -
+
+## The packages under a real systemd, and the commands of the manifests. Needs root, so only the gate includes it.
+package-test: daemon
+	tests/suite.sh package
+
+# With the tests, so that no dependency gets other features than in `make test`.
+daemon: packages plugins
+	cargo build --workspace $(WRAPPER) --bin portolan --test command
 
 ## The conformance suite of the providers, or of one: `make conformance PROVIDER=alidns`.
 conformance: packages plugins
@@ -28,12 +57,6 @@ conformance: packages plugins
 examples: packages plugins
 	cargo build --workspace $(WRAPPER) --bin portolan
 	cargo test --workspace $(WRAPPER) --test blackbox plugin_authors -- --include-ignored
-
-## The gateways for external-dns and ACME, with lego, certbot, Pebble and BIND.
-.PHONY: gateways
-gateways: packages plugins
-	cargo build --workspace $(WRAPPER) --bin portolan
-	PYTHONPATH=tests/python "$$(tests/python.sh tests/python)" -m pytest -q -p no:cacheprovider tests/gateways
 
 ## Write docs/openapi.json anew, after a change of the API.
 openapi:
@@ -87,9 +110,10 @@ ifneq ($(filter plugin,$(or $(BENCH),plugin)),)
 endif
 	ulimit -n $$(ulimit -Hn); target/release/bench $(BENCH:%=--operations %)
 
-## `make lint wit test` with clippy as the compiler of what is tested, so that nothing is compiled twice.
+## `make lint wit test package-test` with clippy as the compiler of what is tested, so that nothing is compiled twice.
 gate: export CLIPPY_ARGS := -Dwarnings
-gate: WRAPPER := --config 'build.rustc-workspace-wrapper="clippy-driver"'
+gate: SUITES += package-test
+gate: export WRAPPER := --config 'build.rustc-workspace-wrapper="clippy-driver"'
 gate: format licences wit test
 
 ## Formatting, lints, licences.
@@ -111,20 +135,10 @@ plugins: targets
 	@for plugin in $(PLUGINS); do \
 	  cp -u "target/$(WASM)/plugin/portolan_$$(echo $$plugin | tr - _).wasm" $(DIST)/$$plugin.wasm; done
 
-.PHONY: monitoring package package-test
-
-## The dashboards and alert rules, against a real Prometheus. Needs a built daemon, or $PORTOLAN, and the plugins.
-monitoring: packages
-	PYTHONPATH=tests/python $$(tests/python.sh tests/python) -m pytest -q -p no:cacheprovider tests/monitoring
-
 ## A .deb, an .rpm and an SBOM, in target/dist. `make package FORMATS=deb` needs no rpmbuild.
 package: plugins
 	cargo build --locked --release --workspace --bin portolan
 	host/portolan/package/build.sh target/dist $(or $(FORMATS),deb rpm)
-
-## The packages under a real systemd, and the commands of the manifests. Needs root, and the same as `monitoring`.
-package-test: packages
-	PYTHONPATH=tests/python $$(tests/python.sh tests/python) -m pytest -q -p no:cacheprovider tests/package
 
 ## What a fresh machine lacks: the compiler's targets, and the Debian packages that tests need.
 targets:

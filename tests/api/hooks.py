@@ -22,7 +22,12 @@ connection.create_connection = connect_from_a_new_address
 
 @schemathesis.hook
 def before_call(context, case, kwargs):
-    kwargs["hooks"] = {"response": cut_stream}
+    # Its wrong secrets are delayed in the same way.
+    kwargs["hooks"] = {"response": disconnect if case.path == "/v1/getClusterInfo" else cut_stream}
+
+
+def disconnect(response, **_):
+    response.connection.close()
 
 
 # What serde says of a wrong shape. For JSON Schema, 1.0 is an integer, and for the daemon it is not.

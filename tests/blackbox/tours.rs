@@ -67,6 +67,9 @@ tours! {
     the_tour_of_the_readme("README.md", ["A tour in five minutes"], "make run");
     the_tour_of_lines("docs/dns-steering.md", ["A tour of lines", "The embedded DNS server"], "make run");
     the_tour_of_clusters("docs/clusters.md", ["A tour of clusters"], "make run");
+    the_tour_of_keys(
+        "docs/keys.md", ["One key", "Lists", "Transactions", "Watches", "Leases and locks"], "make run"
+    );
 
     clusters_every_day("docs/clusters.md", ["Everyday tasks"], CLUSTER);
     topologies("docs/clusters.md", ["Topology"], CLUSTER);

@@ -1,6 +1,7 @@
 //! DNS steering: `/api/v1/dns/…`. The steering crate checks the bodies and reports where they are wrong.
 
 mod bodies;
+pub(crate) mod checks;
 pub(crate) mod events;
 mod grants;
 pub(crate) mod services;

@@ -66,29 +66,30 @@ pub(crate) async fn readyz(
     Ok(Json(ready))
 }
 
-/// `GET /` and `GET /v1`: the version and the member's id, as a page for browsers and as a line of text for
-/// other clients.
+/// `GET /` and `GET /v1`: the version and the member's id, as a line of text. Browsers get a page that leads
+/// on to the console.
 pub(crate) async fn root(
     State(state): State<Arc<ApiState>>,
     request: Request,
 ) -> Result<Response, ApiError> {
     let is_browser = Accept::of(request.headers()).named("text/html") > 0.0;
-    if !may_read_details(&state.access, request).await? {
-        return Ok("portolan\n".into_response());
+    let details = match may_read_details(&state.access, request).await? {
+        true => format!(
+            " {}, member {}",
+            env!("CARGO_PKG_VERSION"),
+            state.member.id()
+        ),
+        false => String::new(),
+    };
+    if !is_browser {
+        return Ok(format!("portolan{details}\n").into_response());
     }
-    let version = env!("CARGO_PKG_VERSION");
-    let id = state.member.id();
-    Ok(if is_browser {
-        Html(format!(
-            "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Portolan</title>\
-             <h1>Portolan {version}</h1><p>Member {id}. \
-             <a href=\"/readyz\">Ready?</a> <a href=\"/raft/metrics\">Raft</a> \
-             <a href=\"/metrics\">Metrics</a> <a href=\"/api/v1/plugins\">Plugins</a></p></html>\n"
-        ))
-        .into_response()
-    } else {
-        format!("portolan {version}, member {id}\n").into_response()
-    })
+    let page = format!(
+        "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Portolan</title>\
+         <meta http-equiv=\"refresh\" content=\"0; url=/ui/\">\
+         <h1>Portolan{details}</h1><p><a href=\"/ui/\">Console</a></p></html>\n"
+    );
+    Ok(Html(page).into_response())
 }
 
 pub(crate) fn describe_root(operation: &mut Operation<'_>) {

@@ -20,6 +20,7 @@ impl Member {
         let mut leadership = self.leadership();
         loop {
             let led = tokio::select! {
+                biased;
                 () = shutdown.cancelled() => return,
                 led = leadership.wait_for(|now| now.is_self) => led.map(|now| now.term),
             };

@@ -40,6 +40,7 @@ pub struct Site {
     pub fallback: Option<u32>,
     /// Its addresses, by family.
     #[serde(default)]
+    #[schemars(extend("propertyNames" = {"enum": ["ipv4", "ipv6"]}))]
     pub addresses: BTreeMap<Family, Addresses>,
     /// The address that is checked, if it is not one of those in its records.
     #[serde(default, skip_serializing_if = "Option::is_none")]

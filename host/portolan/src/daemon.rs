@@ -123,7 +123,8 @@ impl Daemon {
         parts.spawn(answer_queries(nameserver, stop.clone()));
         parts.spawn(watch_troubles(Arc::clone(&state), stop.clone()));
         door.admit_members(member.clone());
-        door.open(router(state));
+        let api = router(state);
+        door.open(portolan_console::router(api.clone()).merge(api));
         systemd::started();
         let _watchdog = AbortOnDropHandle::new(tokio::spawn(systemd::report(member.clone())));
         let announced = member.clone();

@@ -52,7 +52,9 @@ impl fmt::Display for FirstSteps {
             f,
             r#"
 
-Try in another terminal:
+Open {url}/ui/ in a browser: it says what to do next.
+
+Or try in another terminal:
   {program} status{server}
   curl -s {url}/write -d '{{"Put":{{"key":"greeting","value":"hello"}}}}'
   curl -s {url}/read -d '"greeting"'
@@ -108,7 +110,9 @@ mod tests {
     fn a_group_of_one_at_the_default_address_needs_no_options() {
         let expected = r#"Portolan is ready at http://127.0.0.1:8420
 
-Try in another terminal:
+Open http://127.0.0.1:8420/ui/ in a browser: it says what to do next.
+
+Or try in another terminal:
   portolan status
   curl -s http://127.0.0.1:8420/write -d '{"Put":{"key":"greeting","value":"hello"}}'
   curl -s http://127.0.0.1:8420/read -d '"greeting"'

@@ -16,6 +16,7 @@ use serde_json::Value;
 /// The folders under `host`, from the ground up. A crate may name those of the layers below its own.
 const LAYERS: &[&[(&str, &str)]] = &[
     &[
+        ("console", "Pages for browsers, from the public API alone."),
         ("tls", "Certificates, and whom to trust."),
         ("trace", "Traces across members, and their export."),
         ("store", "One member's copy of the replicated store."),

@@ -9,7 +9,7 @@
 //!
 //! * `bindings`, `zones`, `sites`, `services`, `webhooks`: accounts at providers, desired records, and who is
 //!   notified.
-//! * `plan_view`, `status`, `events`, `overview`, `site_looks`: what would change, the present state, and what
+//! * `plan_view`, `status`, `checks`, `events`, `overview`, `site_looks`: what would change, the present state, and what
 //!   happened.
 //! * `input`, `error`, `options`: how requests are parsed, what can be wrong with them, and what can be
 //!   tuned.
@@ -45,6 +45,7 @@ mod ask_members;
 mod binding_queue;
 mod bindings;
 mod books;
+mod checks;
 mod clusters;
 mod documents;
 mod error;
@@ -84,6 +85,7 @@ mod zones;
 
 pub use alarm::CONDITIONS;
 pub use bindings::{AccountZones, BindingSpec, BindingView};
+pub use checks::CheckView;
 pub use clusters::{Clusters, NoClusters};
 pub use documents::{Binding, HistoryEntry, SEALED};
 pub use error::{ErrorKind, SteeringError};

@@ -4,7 +4,7 @@ use portolan_access::Scope;
 use portolan_steering::RecordsSpec;
 use serde_json::json;
 
-use crate::dns::{events, services, sites, survivor, webhooks};
+use crate::dns::{checks, events, services, sites, survivor, webhooks};
 use crate::route::{Route, route};
 use crate::{dns, health, v1};
 
@@ -81,6 +81,7 @@ fn lines() -> Vec<Route> {
             .example(json!({"url": "http://127.0.0.1:9000/alerts", "allow_private": true}))
             .delete(webhooks::delete, "Delete a webhook"),
         at("/webhooks/{name}/test").post(webhooks::test, "Test a webhook"),
+        at("/checks").get(checks::list, "Get the health checks of each voter"),
         at("/survivor").get(survivor::list, "Get the state of survivor mode"),
         at("/events").get(events::events, "Read the events of sites"),
     ]

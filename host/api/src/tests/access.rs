@@ -112,6 +112,7 @@ GET    /api/v1/dns/webhooks/{name}                            reader operator ad
 PUT    /api/v1/dns/webhooks/{name}                            operator admin
 DELETE /api/v1/dns/webhooks/{name}                            operator admin
 POST   /api/v1/dns/webhooks/{name}/test                       operator admin
+GET    /api/v1/dns/checks                                     reader operator admin
 GET    /api/v1/dns/survivor                                   reader operator admin
 GET    /api/v1/dns/events                                     reader operator admin
 GET    /api/v1/controller/leader                              reader operator admin

@@ -1,0 +1,60 @@
+//! Why a page, a part of it or a form has failed.
+
+use http::StatusCode;
+use serde_json::{Value, json};
+
+/// An error of the API, or of the console on the way there.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Failure {
+    #[error("{message}")]
+    Refused {
+        status: StatusCode,
+        code: String,
+        message: String,
+    },
+    #[error("a form must come from a page of this console")]
+    Foreign,
+    #[error("{field}: {reason}")]
+    Field { field: String, reason: String },
+    #[error("the form is incomplete or larger than {0} bytes")]
+    TooLarge(usize),
+    #[error("the form did not arrive within {0} s")]
+    SlowForm(u64),
+    #[error("no answer within {0} s")]
+    NoAnswer(u64),
+    #[error("the answer cannot be read: {0}")]
+    Unreadable(#[from] axum::Error),
+    #[error("the console has no such page")]
+    NoPage,
+}
+
+impl Failure {
+    pub(crate) fn field(field: &str, reason: impl ToString) -> Self {
+        Self::Field {
+            field: field.to_owned(),
+            reason: reason.to_string(),
+        }
+    }
+
+    pub(crate) fn status(&self) -> StatusCode {
+        match self {
+            Self::Refused { status, .. } => *status,
+            Self::Foreign => StatusCode::FORBIDDEN,
+            Self::Field { .. } => StatusCode::BAD_REQUEST,
+            Self::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::SlowForm(_) => StatusCode::REQUEST_TIMEOUT,
+            Self::NoAnswer(_) => StatusCode::GATEWAY_TIMEOUT,
+            Self::Unreadable(_) => StatusCode::BAD_GATEWAY,
+            Self::NoPage => StatusCode::NOT_FOUND,
+        }
+    }
+
+    /// What templates see of it.
+    pub(crate) fn view(&self) -> Value {
+        let code = match self {
+            Self::Refused { code, .. } => Some(code),
+            _ => None,
+        };
+        json!({"status": self.status().as_u16(), "code": code, "message": self.to_string()})
+    }
+}

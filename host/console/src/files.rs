@@ -1,0 +1,75 @@
+//! The files that are compiled into the program.
+
+macro_rules! templates {
+    ($($name:literal,)*) => {
+        &[$(($name, include_str!(concat!("../templates/", $name))),)*]
+    };
+}
+
+/// Name and source.
+pub(crate) static TEMPLATES: &[(&str, &str)] = templates![
+    "audit.html",
+    "backups.html",
+    "clusters/cluster.html",
+    "clusters/failover.html",
+    "clusters/list.html",
+    "clusters/new.html",
+    "clusters/plan.html",
+    "confirm.html",
+    "dns/lines.html",
+    "dns/new-provider.html",
+    "dns/new-service.html",
+    "dns/new-site.html",
+    "dns/provider.html",
+    "dns/service.html",
+    "dns/site.html",
+    "dns/zone.html",
+    "dns/zones.html",
+    "explorer.html",
+    "key.html",
+    "keys.html",
+    "layout.html",
+    "members.html",
+    "overview.html",
+    "parts/clusters.html",
+    "parts/dns.html",
+    "parts/forms.html",
+    "parts/navigation.html",
+    "parts/operation.html",
+    "parts/own.html",
+    "parts/plugins.html",
+    "parts/schema.html",
+    "parts/troubles.html",
+    "parts/ui.html",
+    "plugin.html",
+    "plugins.html",
+    "refused.html",
+    "sign-in.html",
+    "tokens.html",
+];
+
+/// Name, media type and content.
+pub(crate) static ASSETS: &[(&str, &str, &str)] = &[
+    (
+        "console.css",
+        "text/css; charset=utf-8",
+        concat!(
+            include_str!("../assets/frame.css"),
+            include_str!("../assets/parts.css"),
+            include_str!("../assets/maps.css")
+        ),
+    ),
+    (
+        "console.js",
+        "text/javascript; charset=utf-8",
+        include_str!("../assets/console.js"),
+    ),
+    (
+        "icon.svg",
+        "image/svg+xml",
+        include_str!("../assets/icon.svg"),
+    ),
+];
+
+/// Lines of the form `English => Chinese`.
+pub(crate) static CHINESE: &str = include_str!("../chinese.txt");

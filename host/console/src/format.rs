@@ -1,0 +1,68 @@
+//! Times, sizes and documents, as people read them.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use minijinja::{Error, Value};
+
+use crate::render::typed;
+
+/// The end of the year 9999, the last time that RFC 3339 can write. Seconds since 1970.
+const LAST_TIME: u64 = 253_402_300_799;
+
+pub(crate) fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.unwrap_or_default().as_millis() as u64
+}
+
+/// Milliseconds since 1970, as in RFC 3339.
+pub(crate) fn utc(at_ms: u64) -> String {
+    let time = UNIX_EPOCH + Duration::from_secs((at_ms / 1000).min(LAST_TIME));
+    humantime::format_rfc3339_seconds(time).to_string()
+}
+
+/// Milliseconds, in the largest unit of which they are at least two.
+pub(crate) fn duration(ms: f64) -> String {
+    match (ms / 1000.0) as u64 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ 120..7_200 => format!("{} min", seconds / 60),
+        seconds @ 7_200..172_800 => format!("{} h", seconds / 3_600),
+        seconds => format!("{} d", seconds / 86_400),
+    }
+}
+
+pub(crate) fn bytes(count: u64) -> String {
+    let units = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
+    match units.into_iter().find(|(size, _)| count >= *size) {
+        Some((size, unit)) => format!("{:.1} {unit}", count as f64 / size as f64),
+        None => format!("{count} B"),
+    }
+}
+
+/// The name of an HTTP status.
+pub(crate) fn reason(status: String) -> Option<&'static str> {
+    status.parse::<http::StatusCode>().ok()?.canonical_reason()
+}
+
+/// Indented JSON, without the named members.
+pub(crate) fn json(value: &Value, without: Option<Vec<String>>) -> Result<String, Error> {
+    let mut document: serde_json::Value = typed(value)?;
+    if let (Some(members), Some(without)) = (document.as_object_mut(), without) {
+        members.retain(|name, _| !without.contains(name));
+    }
+    Ok(format!("{document:#}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extremes_are_readable() {
+        assert_eq!(utc(u64::MAX), "9999-12-31T23:59:59Z");
+        assert_eq!(
+            [-5e3, 119e3, 120e3, 1728e5].map(duration),
+            ["0 s", "119 s", "2 min", "2 d"]
+        );
+        assert_eq!([1023, 1536].map(bytes), ["1023 B", "1.5 KiB"]);
+    }
+}

@@ -1,0 +1,102 @@
+//! English and Chinese. Templates have the English texts, which are also the keys of the translations.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use minijinja::value::Kwargs;
+use minijinja::{Error, State, Value};
+
+use crate::files;
+
+static CHINESE: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
+    let lines = files::CHINESE.lines();
+    lines.filter_map(|line| line.split_once(" => ")).collect()
+});
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Language {
+    English,
+    Chinese,
+}
+
+impl Language {
+    /// The best one for an `Accept-Language` (RFC 9110, 12.5.4).
+    pub(crate) fn choose(accepted: &str) -> Self {
+        let mut best = (Self::English, 0.0);
+        for range in accepted.to_ascii_lowercase().replace(' ', "").split(',') {
+            let (tag, weight) = range.split_once(";q=").unwrap_or((range, "1"));
+            let language = match tag.split('-').next() {
+                Some("en") => Self::English,
+                Some("zh") => Self::Chinese,
+                _ => continue,
+            };
+            let weight = weight.parse().unwrap_or(0.0);
+            if weight > best.1 {
+                best = (language, weight);
+            }
+        }
+        best.0
+    }
+
+    pub(crate) fn tag(self) -> &'static str {
+        match self {
+            Self::English => "en",
+            Self::Chinese => "zh-Hans",
+        }
+    }
+}
+
+/// `t("Shard {number}", number=1)` in a template.
+pub(crate) fn translate(state: &State, english: &str, values: Kwargs) -> Result<String, Error> {
+    let language = state.lookup("language").unwrap_or_default();
+    let is_chinese = language.as_str() == Some(Language::Chinese.tag());
+    let translated = is_chinese.then(|| CHINESE.get(english).copied()).flatten();
+    let mut text = translated.unwrap_or(english).to_owned();
+    for name in values.args() {
+        let value: Value = values.get(name)?;
+        text = text.replace(&format!("{{{name}}}"), &value.to_string());
+    }
+    Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn the_weights_decide_and_then_the_order() {
+        for accepted in ["zh", "zh-CN,en", "de, en;q=0.5, ZH-TW; q=0.8"] {
+            assert_eq!(Language::choose(accepted), Language::Chinese, "{accepted}");
+        }
+        for accepted in ["", "de", "en,zh", "zh;q=0"] {
+            assert_eq!(Language::choose(accepted), Language::English, "{accepted}");
+        }
+    }
+
+    #[test]
+    fn each_text_has_its_translation_and_each_translation_its_text() {
+        let mut used = BTreeSet::new();
+        for (_, source) in files::TEMPLATES {
+            for (at, call) in source.match_indices("t(\"") {
+                if !source[..at].ends_with(char::is_alphabetic) {
+                    used.extend(source[at + call.len()..].split('"').next());
+                }
+            }
+        }
+        let translated = CHINESE.keys().copied().collect();
+        let unpaired: Vec<_> = used.symmetric_difference(&translated).collect();
+        assert!(!used.is_empty() && unpaired.is_empty(), "{unpaired:#?}");
+    }
+
+    #[test]
+    fn a_translation_keeps_the_placeholders() {
+        let names = |text: &'static str| -> BTreeSet<_> {
+            text.split(['{', '}']).skip(1).step_by(2).collect()
+        };
+        for (english, chinese) in CHINESE.iter() {
+            assert_eq!(names(english), names(chinese), "{english}");
+        }
+    }
+}

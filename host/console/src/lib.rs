@@ -1,0 +1,31 @@
+//! The console at `/ui/` and the API explorer at `/docs`: HTML that is rendered from answers of the public API.
+//!
+//! The console has no rights and no data of its own. It sends each request to the API in the same process, with the
+//! credentials and the connection of its visitor, and the API's guard decides.
+//!
+//! - `router` has the routes, and `pages` says which requests each page is made from.
+//! - `visit` answers a page and its forms, `session` signs in and out, and `relay` passes streams on.
+//! - `visitor` reads a browser's request, `form` turns its form into a request, and `api` sends that.
+//! - `render` fills the templates of `files`, with `language`, `format`, `rights`, `slots` and `metrics`.
+
+#![forbid(unsafe_code)]
+
+mod api;
+mod failure;
+mod files;
+mod form;
+mod format;
+mod language;
+mod metrics;
+mod pages;
+mod relay;
+mod render;
+mod rights;
+mod router;
+mod session;
+mod slots;
+mod url;
+mod visit;
+mod visitor;
+
+pub use router::router;

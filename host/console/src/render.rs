@@ -1,0 +1,166 @@
+//! Fills templates. Each is parsed when it is first used, and escapes all that it prints.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::LazyLock;
+
+use axum::response::{Html, IntoResponse as _, Response};
+use http::StatusCode;
+use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value, escape_formatter};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+
+use crate::visitor::Visitor;
+use crate::{files, format, language, metrics, rights, slots, url};
+
+static TEMPLATES: LazyLock<Environment<'static>> = LazyLock::new(environment);
+
+/// Rendering shares the blocking threads with the store, and leaves most to it.
+static THREADS: Semaphore = Semaphore::const_new(2);
+
+/// `context` is an object. The visitor's language, theme and address are added to it.
+pub(crate) async fn render(
+    visitor: &Visitor,
+    status: StatusCode,
+    template: &'static str,
+    mut context: serde_json::Value,
+) -> Response {
+    context["language"] = visitor.language().tag().into();
+    context["theme"] = visitor.cookie("portolan-theme").unwrap_or("auto").into();
+    context["query"] = json!(visitor.query);
+    context["here"] = visitor.here().into();
+    context["now_ms"] = format::now_ms().into();
+    let thread = THREADS.acquire().await;
+    let rendered = spawn_blocking(move || {
+        let _thread = thread;
+        TEMPLATES.get_template(template)?.render(context)
+    });
+    let error = match rendered.await {
+        Ok(Ok(page)) => return (status, Html(page)).into_response(),
+        Ok(Err(error)) => {
+            let outermost: &dyn std::error::Error = &error;
+            let causes = std::iter::successors(Some(outermost), |error| error.source());
+            causes
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
+                .join(": ")
+        }
+        Err(error) => error.to_string(),
+    };
+    tracing::error!(template, error, "page of the console cannot be rendered");
+    let text = "this page cannot be rendered; the log has the reason\n";
+    (StatusCode::INTERNAL_SERVER_ERROR, text).into_response()
+}
+
+fn environment() -> Environment<'static> {
+    let mut templates = Environment::new();
+    templates.set_loader(|name| {
+        let found = files::TEMPLATES.iter().find(|(known, _)| *known == name);
+        Ok(found.map(|(_, source)| (*source).to_owned()))
+    });
+    templates.set_trim_blocks(true);
+    templates.set_lstrip_blocks(true);
+    // The API leaves out what is empty, and a page lacks the answers that its visitor may not read.
+    templates.set_undefined_behavior(UndefinedBehavior::Chainable);
+    templates.set_formatter(|output, state, value| match value.is_none() {
+        true => Ok(()),
+        false => escape_formatter(output, state, value),
+    });
+    let mut hasher = DefaultHasher::new();
+    files::ASSETS.hash(&mut hasher);
+    templates.add_global("assets_version", hasher.finish());
+    templates.add_function("t", language::translate);
+    templates.add_function("may", rights::may);
+    templates.add_function("slot_map", slots::map);
+    templates.add_filter("samples", metrics::samples);
+    templates.add_filter("url", |text: String| url::encode(&text));
+    templates.add_filter("keyed", keyed);
+    templates.add_filter("flat", flat);
+    templates.add_filter("json", format::json);
+    templates.add_filter("reason", format::reason);
+    templates.add_filter("utc", format::utc);
+    templates.add_filter("duration", format::duration);
+    templates.add_filter("bytes", format::bytes);
+    templates
+}
+
+/// `items|keyed("name")` in a template: a map of the items, by one of their members.
+fn keyed(items: &Value, member: &str) -> Result<Value, Error> {
+    let pairs = items
+        .try_iter()?
+        .map(|item| Ok((item.get_attr(member)?, item)));
+    pairs.collect()
+}
+
+/// `items|flat("zones")` in a template: one list of the lists that the items have in this member.
+fn flat(items: &Value, member: &str) -> Result<Vec<Value>, Error> {
+    let mut all = Vec::new();
+    for item in items.try_iter()? {
+        all.extend(item.get_attr(member)?.try_iter()?);
+    }
+    Ok(all)
+}
+
+/// The argument of a template's function, as a type.
+pub(crate) fn typed<T: DeserializeOwned>(value: &Value) -> Result<T, Error> {
+    let typed = serde_json::to_value(value).and_then(serde_json::from_value);
+    typed.map_err(|error| Error::new(ErrorKind::InvalidOperation, error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pages::PAGES;
+
+    #[test]
+    fn each_template_parses_and_none_turns_escaping_off() {
+        for (name, source) in files::TEMPLATES {
+            TEMPLATES.get_template(name).unwrap();
+            let source = source.replace(' ', "");
+            assert!(name.ends_with(".html"), "{name}");
+            assert!(
+                !source.contains("|safe") && !source.contains("autoescape"),
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_a_plugin_logs_is_only_text() {
+        let line = json!({"member": 2, "at_us": 60_000_001, "level": "warn", "text": "<script>"});
+        let context = json!({"plugin": {}, "log": {"lines": [line], "silent": [3]}});
+        let html = TEMPLATES
+            .get_template("plugin.html")
+            .unwrap()
+            .render(context)
+            .unwrap();
+        for part in ["1970-01-01 00:01:00Z", "&lt;script&gt;", "do not answer: 3"] {
+            assert!(html.contains(part), "{part}");
+        }
+    }
+
+    #[test]
+    fn survivor_mode_is_shown_without_a_quorum() {
+        let zones = json!([{"quorum": "lost", "held": ["shop CT"]}]);
+        let context = json!({"missing": {"status": 503}, "survivor": {"zones": zones}});
+        let html = TEMPLATES
+            .get_template("dns/lines.html")
+            .unwrap()
+            .render(context);
+        assert!(html.unwrap().contains("shop CT"));
+    }
+
+    #[test]
+    fn each_page_gives_the_reason_when_the_api_fails() {
+        let missing = json!({"status": 503, "message": "no leader"});
+        let context = json!({"me": {"rules": []}, "missing": missing, "here": "/ui/", "now_ms": 0});
+        for page in PAGES {
+            let html = TEMPLATES
+                .get_template(page.template)
+                .unwrap()
+                .render(&context);
+            assert!(html.unwrap().contains("no leader"), "{}", page.path);
+        }
+    }
+}

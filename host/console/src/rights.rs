@@ -1,0 +1,59 @@
+//! What a page offers to its visitor. It protects nothing: the API decides on each request.
+
+use minijinja::{Error, State};
+use serde::Deserialize;
+
+use crate::render::typed;
+
+/// A rule of a role, as `GET /api/v1/access/me` has it.
+#[derive(Deserialize)]
+struct Rule {
+    verbs: Vec<String>,
+    #[serde(default)]
+    only: Vec<String>,
+}
+
+impl Rule {
+    fn allows(&self, verb: &str, name: Option<&str>) -> bool {
+        let matches = |pattern: &String| match (name, pattern.strip_suffix('*')) {
+            (None, _) => false,
+            (Some(name), Some(beginning)) => name.starts_with(beginning),
+            (Some(name), None) => name == pattern,
+        };
+        let covers = self.only.is_empty() || self.only.iter().any(matches);
+        covers && self.verbs.iter().any(|known| known == verb)
+    }
+}
+
+/// `may("write", "dns", "example.com")` in a template. Without a name, it asks about everything in the scope.
+pub(crate) fn may(
+    state: &State,
+    verb: &str,
+    scope: &str,
+    name: Option<&str>,
+) -> Result<bool, Error> {
+    let me = state.lookup("me").unwrap_or_default();
+    for rule in me.get_attr("rules").unwrap_or_default().try_iter()? {
+        let is_about_it = rule.get_attr("scope")?.as_str() == Some(scope);
+        if is_about_it && typed::<Rule>(&rule)?.allows(verb, name) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rule_with_names_covers_only_those() {
+        let rule = Rule {
+            verbs: vec!["read".into()],
+            only: vec!["shop/*".into(), "one".into()],
+        };
+        assert!(rule.allows("read", Some("shop/cart")) && rule.allows("read", Some("one")));
+        assert!(!rule.allows("read", Some("ones")) && !rule.allows("read", None));
+        assert!(!rule.allows("write", Some("one")));
+    }
+}

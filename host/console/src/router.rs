@@ -1,0 +1,134 @@
+//! The routes of the console, and the headers of all its answers.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::middleware::map_response;
+use axum::response::{Redirect, Response};
+use axum::routing::{get, post};
+use http::{HeaderValue, header};
+
+use crate::api::Api;
+use crate::failure::Failure;
+use crate::pages::PAGES;
+use crate::visitor::Visitor;
+use crate::{files, relay, session, visit};
+
+const HEADERS: [(&str, &str); 6] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+         form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+    ),
+    ("x-content-type-options", "nosniff"),
+    // With `no-referrer`, browsers would send forms with `Origin: null`.
+    ("referrer-policy", "same-origin"),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("cache-control", "no-store"),
+];
+
+/// The address of an asset changes with its content.
+const FOR_EVER: &str = "max-age=31536000, immutable";
+
+/// Serves `/ui`, everything below it, and `/docs` from the answers of `api`. It has no fallback, so it can be
+/// merged with `api`.
+pub fn router(api: Router) -> Router {
+    let no_page = async |visitor: Visitor| session::refuse(&visitor, &Failure::NoPage, "").await;
+    let mut router = Router::new()
+        .route("/ui", get(async || Redirect::permanent("/ui/")))
+        .route("/ui/session", get(session::show).post(session::change))
+        .route("/ui/backups/download", get(relay::backup))
+        .route("/ui/kv/download", get(relay::value))
+        .route("/ui/kv/watch", get(relay::watch))
+        .route("/ui/plugins/install", post(relay::install))
+        .route("/ui/{*rest}", get(no_page));
+    for page in PAGES {
+        let show = move |State(api): State<Arc<Api>>, visitor: Visitor| async move {
+            visit::show(&api, page, &visitor).await
+        };
+        let submit = move |State(api): State<Arc<Api>>, visitor: Visitor, body: Body| async move {
+            visit::submit(&api, page, &visitor, body).await
+        };
+        router = router.route(page.path, get(show).post(submit));
+    }
+    for &(name, kind, content) in files::ASSETS.iter() {
+        let headers = [
+            (header::CONTENT_TYPE, kind),
+            (header::CACHE_CONTROL, FOR_EVER),
+        ];
+        router = router.route(&format!("/ui/assets/{name}"), get((headers, content)));
+    }
+    router
+        .route_layer(map_response(protect))
+        .with_state(Arc::new(Api(api)))
+}
+
+async fn protect(mut response: Response) -> Response {
+    for (name, value) in HEADERS {
+        let entry = response.headers_mut().entry(name);
+        entry.or_insert(HeaderValue::from_static(value));
+    }
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::extract::{Path, Request};
+    use axum::{Extension, Json};
+    use http::HeaderMap;
+    use serde_json::json;
+    use tower::ServiceExt as _;
+
+    use super::*;
+
+    /// Stands for the connection, which the server puts into the extensions.
+    #[derive(Clone)]
+    struct Remote(&'static str);
+
+    async fn echo(
+        Path(key): Path<String>,
+        remote: Extension<Remote>,
+        headers: HeaderMap,
+    ) -> String {
+        let [host, token] = ["host", "authorization"].map(|name| headers[name].to_str().unwrap());
+        format!("{key} from {} at {host} with {token}", remote.0.0)
+    }
+
+    async fn send(request: http::request::Builder, form: &'static str) -> Response {
+        let api = Router::new()
+            .route("/api/v1/access/me", get(Json(json!({"rules": []}))))
+            .route("/api/v1/kv/{*key}", get(echo))
+            .fallback("nothing");
+        let request = request.extension(Remote("afar")).body(Body::from(form));
+        router(api.clone())
+            .merge(api)
+            .oneshot(request.unwrap())
+            .await
+            .unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_api_sees_the_connection_the_host_and_the_token_of_the_visitor() {
+        // As in HTTP/2: the host is in the target, and each cookie has a header.
+        let request = Request::get("https://member:1/ui/kv/key?key=greeting")
+            .header("cookie", "portolan-token-2=other")
+            .header("cookie", "portolan-token-1=own%3B");
+        let page = crate::api::read(send(request, "").await)
+            .await
+            .unwrap()
+            .body;
+        let expected = "greeting from afar at member:1 with Bearer own;";
+        assert!(page.as_str().unwrap().contains(expected), "{page}");
+    }
+
+    #[tokio::test]
+    async fn a_token_that_came_over_tls_only_returns_over_tls() {
+        let request = Request::post("/ui/session").header("origin", "https://member");
+        let response = send(request, "token=a;b").await;
+        let expected = "portolan-token=a%3Bb; Path=/ui; HttpOnly; SameSite=Strict; Secure";
+        assert_eq!(response.headers()["set-cookie"], expected);
+    }
+}

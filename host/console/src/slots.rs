@@ -1,0 +1,115 @@
+//! Which shard has which slots, as bars to draw: now, or before and after the moves of a plan.
+
+use std::ops::RangeInclusive;
+
+use minijinja::{Error, Value};
+use serde::{Deserialize, Serialize};
+
+use crate::render::typed;
+
+const SLOTS: usize = 16_384;
+
+#[derive(Deserialize)]
+struct Shard {
+    slot_ranges: Option<Vec<String>>,
+}
+
+/// `from` and `to` are indexes of shards; none for one that is gone.
+#[derive(Deserialize)]
+struct Move {
+    slots: String,
+    from: Option<usize>,
+    to: Option<usize>,
+    refused: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+struct Bar {
+    first: usize,
+    count: usize,
+    moves: bool,
+}
+
+/// `slot_map(shards)` or `slot_map(shards, moves, is_after)` in a template: the bars of each shard.
+pub(crate) fn map(
+    shards: &Value,
+    moves: Option<Value>,
+    is_after: Option<bool>,
+) -> Result<Value, Error> {
+    let shards: Vec<Shard> = typed(shards)?;
+    let moves: Vec<Move> = moves.as_ref().map(typed).transpose()?.unwrap_or_default();
+    Ok(Value::from_serialize(bars(
+        &shards,
+        &moves,
+        is_after == Some(true),
+    )))
+}
+
+/// The moves override the present owners, so both sides stay the same while a plan is applied.
+fn bars(shards: &[Shard], moves: &[Move], is_after: bool) -> Vec<Vec<Bar>> {
+    let mut slots = vec![(None, false); SLOTS];
+    let mut assign = |text: &str, owner, moves| {
+        if let Some(part) = range(text).and_then(|range| slots.get_mut(range)) {
+            part.fill((owner, moves));
+        }
+    };
+    for (index, shard) in shards.iter().enumerate() {
+        for text in shard.slot_ranges.iter().flatten() {
+            assign(text, Some(index), false);
+        }
+    }
+    for step in moves.iter().filter(|step| step.refused.is_none()) {
+        assign(
+            &step.slots,
+            if is_after { step.to } else { step.from },
+            true,
+        );
+    }
+    let mut bars = vec![Vec::new(); shards.len()];
+    let mut first = 0;
+    for run in slots.chunk_by(PartialEq::eq) {
+        let ((owner, moves), count) = (run[0], run.len());
+        if let Some(row) = owner.and_then(|index| bars.get_mut(index)) {
+            row.push(Bar {
+                first,
+                count,
+                moves,
+            });
+        }
+        first += count;
+    }
+    bars
+}
+
+/// `5` or `1-9`.
+fn range(text: &str) -> Option<RangeInclusive<usize>> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    Some(first.parse().ok()?..=last.parse().ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_plan_that_is_half_done_has_the_same_before_and_after() {
+        let shards = json!([{"slot_ranges": ["1-16383"]}, {"slot_ranges": ["0"]}]);
+        let moves = json!([
+            {"slots": "0-1", "from": 0, "to": 1},
+            {"slots": "7", "from": 0, "to": 1, "refused": "excluded"},
+        ]);
+        let shards: Vec<Shard> = from_value(shards).unwrap();
+        let moves: Vec<Move> = from_value(moves).unwrap();
+        let bar = |first, count, moves| Bar {
+            first,
+            count,
+            moves,
+        };
+        let before = [vec![bar(0, 2, true), bar(2, 16_382, false)], vec![]];
+        assert_eq!(bars(&shards, &moves, false), before);
+        let after = [[bar(2, 16_382, false)], [bar(0, 2, true)]];
+        assert_eq!(bars(&shards, &moves, true), after);
+    }
+}

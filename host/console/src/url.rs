@@ -1,0 +1,76 @@
+//! Paths with placeholders, and where a browser may be sent.
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode_byte, utf8_percent_encode};
+
+/// The overview.
+const HOME: &str = "/ui/";
+
+/// No request has a longer target. A pattern that repeats a long value is not filled beyond it.
+const LONGEST: usize = 64 << 10;
+
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+
+/// A text as one segment of a path, or as one value of a query.
+pub(crate) fn encode(text: &str) -> String {
+    utf8_percent_encode(text, RESERVED).to_string()
+}
+
+/// Replaces each `{name}` by its encoded value.
+pub(crate) fn fill(pattern: &str, value_of: impl Fn(&str) -> String) -> String {
+    let mut filled = String::new();
+    let mut rest = pattern;
+    while filled.len() < LONGEST
+        && let Some((before, after)) = rest.split_once('{')
+        && let Some((name, after)) = after.split_once('}')
+    {
+        filled.push_str(before);
+        match (name, value_of(name).as_str()) {
+            // Spelled plainly, these two keys are routes of their own.
+            ("key", key @ ("txn" | "watch")) => filled.extend(key.bytes().map(percent_encode_byte)),
+            (_, value) => filled.push_str(&encode(value)),
+        }
+        rest = after;
+    }
+    filled + rest
+}
+
+/// Appends a parameter to the query.
+pub(crate) fn with(path: &str, name: &str, value: &str) -> String {
+    let separator = if path.contains('?') { '&' } else { '?' };
+    format!("{path}{separator}{}={}", encode(name), encode(value))
+}
+
+/// The target if it is a page of the console, and the overview otherwise.
+pub(crate) fn local(target: &str) -> &str {
+    let path = target.split('?').next().unwrap_or_default();
+    let is_ours = (path.starts_with(HOME) || path == "/docs") && !path.contains(['.', '%', '\\']);
+    let is_plain = target.bytes().all(|byte| byte.is_ascii_graphic());
+    if is_ours && is_plain { target } else { HOME }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_stays_within_its_segment() {
+        let filled = fill("/a/{name}/b", |_| "../x?secrets={y}".into());
+        assert_eq!(filled, "/a/..%2Fx%3Fsecrets%3D%7By%7D/b");
+        assert_eq!(fill("/kv/{key}", |_| "txn".into()), "/kv/%74%78%6E");
+    }
+
+    #[test]
+    fn no_browser_is_sent_elsewhere() {
+        assert_eq!(local("/ui/dns/zone?zone=a.b"), "/ui/dns/zone?zone=a.b");
+        for foreign in [
+            "//evil",
+            "https://evil/ui/",
+            "/ui/../api",
+            "/ui/%2e%2e/",
+            "/ui/\n",
+            "",
+        ] {
+            assert_eq!(local(foreign), HOME, "{foreign}");
+        }
+    }
+}

@@ -1,0 +1,153 @@
+"""Lines, zones and providers."""
+
+from browsing import card, confirm, create, fill, follow, inspect, press, row, send, succeeded, unfold
+from harness import Daemon, eventually, free_port
+from playwright.sync_api import expect
+from servers import DNS, Web, dig
+
+
+def cell(page, line, site):
+    return row(page, f"{line} ipv4").locator(f'td[data-key="{site}"]')
+
+
+def test_a_newcomer_gets_from_an_empty_daemon_to_a_line_that_moves(tmp_path, keep, visit):
+    dns, web = free_port(), free_port()
+    first, _ = [keep(Web(tmp_path, address, web)) for address in ["127.0.0.2", "127.0.0.3"]]
+    page = visit(keep(Daemon(tmp_path, "--dns-listen", f"127.0.0.1:{dns}")), "/ui")
+    inspect(page, "first-steps")
+
+    steps = card(page, "What to do next")
+    follow(steps, "Add a provider")
+    create(page, {"Zones": "lines.test"})
+    for step, code, address in [("Add a site", "sh", "127.0.0.2"), ("Add a second site", "bj", "127.0.0.3")]:
+        follow(steps, step)
+        create(page, {"Code": code, "IPv4": address, "Check by": "tcp", "Port": web})
+    follow(steps, "Add a service")
+    create(page, {"Name": "shop"})
+    expect(cell(page, "default", "sh")).to_have_text("serves")
+    eventually("the first site", lambda: dig(dns, "www.lines.test") == "127.0.0.2")
+
+    first.kill()
+    expect(cell(page, "default", "bj")).to_have_text("stands in")
+    expect(row(page, "default ipv4")).to_contain_text("sh is down")
+    eventually("the second site", lambda: dig(dns, "www.lines.test") == "127.0.0.3")
+
+
+def test_each_member_tells_what_it_sees(world, visit):
+    checks = card(visit(world, "/ui/dns"), "Health from each member")
+    for site, state in [("sh", "up"), ("gz", "down")]:
+        expect(checks.locator("tr", has_text=f"the site {site}").locator(".badge")).to_have_text([state] * 3)
+
+
+def test_a_site_is_drained_resumed_and_forced(world, visit):
+    page = visit(world, "/ui/")
+    press(row(page, "sh"), "Drain")
+    inspect(page, "confirm")
+    follow(page, "Go back")
+    assert world.call("GET", f"{DNS}/sites/sh")["state"] != "draining"
+    confirm(row(page, "sh"), "Drain")
+    follow(page, "DNS lines")
+    expect(cell(page, "CT", "bj")).to_have_text("stands in")
+    press(row(page, "sh"), "Resume")
+    expect(cell(page, "CT", "sh")).to_have_text("serves")
+    follow(page, "gz")
+    confirm(page, "Force up")
+    assert world.call("GET", f"{DNS}/sites/gz")["intent"] == "forced-up"
+    press(page, "Resume")
+
+
+def test_a_refused_form_keeps_its_values_and_overwrites_nothing(world, visit):
+    page = visit(world, "/ui/dns/new-site", java_script_enabled=False)
+    fill(page, {"Code": "sh", "Name": "Shenzhen"})
+    page.get_by_label("China Mobile").check()
+    press(page, "Create")
+    expect(page.get_by_role("alert")).to_contain_text("That did not work")
+    expect(page.get_by_label("Name")).to_have_value("Shenzhen")
+    expect(page.get_by_label("China Mobile")).to_be_checked()
+    assert world.call("GET", f"{DNS}/sites/sh")["name"] == "Shanghai"
+
+
+def test_a_definition_that_is_saved_unchanged_stays_the_same(world, visit):
+    page = visit(world, "/ui/")
+    for kind, name, part in [("site", "bj", "check"), ("service", "shop", "types"), ("provider", "office", "credentials")]:
+        before = world.call("GET", f"{DNS}/{kind}s/{name}")[part]
+        page.goto(f"/ui/dns/{kind}?name={name}")
+        press(page, "Save")
+        succeeded(page)
+        assert world.call("GET", f"{DNS}/{kind}s/{name}")[part] == before
+
+
+def test_a_plan_is_a_diff_that_can_be_applied(world, visit):
+    page = visit(world, "/ui/dns/zone?zone=example.org")
+
+    def shows_the_drift():
+        # A round that an earlier change has caused may still repair it.
+        world.powerdns.set("mail.example.org", "203.0.113.9")
+        page.reload()
+        return card(page, "Plan").locator("del, ins").all_inner_texts()
+
+    removed, added = eventually("the diff", shows_the_drift)
+    assert removed.endswith("203.0.113.9") and added.endswith("192.0.2.25")
+    press(page, "Apply now")
+    eventually("the repair", lambda: dig(world.powerdns.port, "mail.example.org") == "192.0.2.25")
+    send(page, "Add a record set", {"Name": "ftp", "Values": "192.0.2.21"})
+    expect(card(page, "Desired records").get_by_role("rowheader")).to_have_count(2)
+    eventually("the record", lambda: dig(world.powerdns.port, "ftp.example.org") == "192.0.2.21")
+
+
+def test_a_new_zone_gets_its_first_record(world, visit):
+    page = visit(world, "/ui/dns/provider?name=embedded")
+    send(page, "Add a zone", {"Zone": "new.test"})
+    assert world.call("GET", f"{DNS}/providers/embedded")["zones"] == ["example.com", "new.test"]
+    follow(page, "Zones")
+    follow(page, "new.test")
+    expect(card(page, "Desired records")).to_contain_text("None yet")
+    assert page.locator("[data-error]").all_inner_texts() == []
+    send(page, "Add a record set", {"Name": "@", "Type": "MX", "Values": "10 mail.example.org."})
+    expect(card(page, "Desired records").locator("tbody")).to_contain_text("10 mail.example.org")
+    unfold(page, "Replace all records", {"JSON": '{"records": []}'})
+    confirm(page, "Replace all records")
+    expect(card(page, "Desired records")).to_contain_text("None yet")
+
+
+def test_a_provider_reaches_its_server_once_that_is_granted(world, visit):
+    server = world.powerdns
+    page = visit(world, "/ui/dns/zones")
+    follow(page, "Add a provider")
+    follow(page, "powerdns")
+    expect(card(page, "powerdns")).to_be_visible()
+    values = {"Name": "second", "api-key": server.KEY, "url": server.url}
+    fill(page, values | {"Zones": "no..zone"})
+    press(page, "Create")
+    assert server.KEY not in page.content()
+    create(page, values | {"Zones": "example.net"})
+    follow(page, "second")
+    press(page, "Check the account")
+    expect(page.get_by_role("alert")).to_contain_text("grant")
+    send(page, "Grant a host", {"Host": server.url})
+    press(page, "Check the account")
+    expect(card(page, "Zones of the account")).to_contain_text("example.org")
+    confirm(page, "Remove")
+
+
+def test_wrong_credentials_are_replaced(world, visit):
+    server = world.powerdns
+    account = {"settings": {"url": server.url}, "credentials": {"api-key": "wrong"}, "hosts": [server.url]}
+    world.call("PUT", f"{DNS}/providers/stale", {"plugin": "powerdns", "zones": ["stale.test"]} | account)
+    page = visit(world, "/ui/dns/provider?name=stale")
+    press(page, "Check the account")
+    expect(page.get_by_role("alert")).to_be_visible()
+    send(page, "Replace credentials", {"api-key": server.KEY})
+    succeeded(page)
+    assert server.KEY not in page.content()
+    press(page, "Check the account")
+    expect(card(page, "Zones of the account")).to_contain_text("example.org")
+    confirm(page, "Remove")
+
+
+def test_survivor_mode_is_shown(world, visit):
+    for member, site in enumerate(["sh", "bj"], start=1):
+        world.call("PATCH", f"{DNS}/sites/{site}", {"member": member})
+    service = {"zone": "example.org", "record": "www", "target": {"sites": ["sh", "bj"]}}
+    world.call("PUT", f"{DNS}/services/pair", service | {"survivor": {"interval_ms": 600_000}})
+    expect(card(visit(world, "/ui/dns"), "Survivor mode")).to_contain_text("example.org")

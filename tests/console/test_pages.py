@@ -1,0 +1,98 @@
+"""What holds for every page."""
+
+import re
+from statistics import median
+
+from browsing import follow, inspect, press
+from playwright.sync_api import expect
+from servers import CART_QUERY
+
+# The name of the screenshot, the address, and a text that the page has.
+PAGES = [
+    ("overview", "/ui/", "Its lines have moved"),
+    ("lines", "/ui/dns", "stands in"),
+    ("site", "/ui/dns/site?name=sh", "Shanghai"),
+    ("service", "/ui/dns/service?name=shop", "China Telecom"),
+    ("zones", "/ui/dns/zones", "example.org"),
+    ("zone", "/ui/dns/zone?zone=example.org", "192.0.2.25"),
+    ("provider", "/ui/dns/provider?name=office", "api-key"),
+    ("new-provider", "/ui/dns/new-provider?plugin=powerdns", "api-key"),
+    ("new-site", "/ui/dns/new-site", "China Unicom"),
+    ("new-service", "/ui/dns/new-service", "example.com"),
+    ("clusters", "/ui/clusters", "of 7 up"),
+    ("new-cluster", "/ui/clusters/new?namespace=shop", "From empty servers"),
+    ("cluster", f"/ui/clusters/cluster?{CART_QUERY}", "33.3%"),
+    ("failover", f"/ui/clusters/failover?{CART_QUERY}&shard=0", "What would be lost"),
+    ("plan", f"/ui/clusters/plan?{CART_QUERY}&id=0", "25.0%"),
+    ("plugins", "/ui/plugins", "3: ready"),
+    ("plugin", "/ui/plugins/plugin?name=powerdns", "Mean duration"),
+    ("keys", "/ui/kv", "flags/checkout"),
+    ("key", "/ui/kv/key?key=shop/limits", "enabled"),
+    ("members", "/ui/members", "voter"),
+    ("tokens", "/ui/tokens", "wall-screen"),
+    ("audit", "/ui/audit", "/api/v1/dns/sites/sh"),
+    ("backups", "/ui/backups", "Sealed secrets"),
+    ("explorer", "/docs", "/api/v1/status"),
+    ("operation", "/docs?method=post&path=/api/v1/access/tokens", "expires_s"),
+]
+
+
+def test_each_page_is_accessible_in_both_themes_and_fits_a_phone(world, visit, subtests):
+    world.powerdns.set("mail.example.org", "203.0.113.9")
+    page = visit(world, "/ui/")
+    for name, path, text in PAGES:
+        with subtests.test(name):
+            assert page.goto(path).ok
+            expect(page.locator("main")).to_contain_text(text)
+            expect(page.locator("[data-error]")).to_have_count(0)
+            inspect(page, name)
+
+
+def test_each_page_is_readable_without_a_script(world, visit, subtests):
+    page = visit(world, "/ui/", java_script_enabled=False)
+    for name, path, text in PAGES:
+        with subtests.test(name):
+            page.goto(path)
+            assert text in page.text_content("main")
+
+
+def test_each_page_loads_under_a_strict_policy(world, visit, capsys):
+    page = visit(world, "/ui/")
+
+    def load(path):
+        policy = page.goto(path).headers["content-security-policy"]
+        assert "default-src 'none'" in policy and "frame-ancestors 'none'" in policy and "unsafe" not in policy
+        return round(page.evaluate("performance.getEntriesByType('navigation')[0].loadEventStart"))
+
+    times = {name: load(path) for name, path, _ in PAGES}
+    with capsys.disabled():
+        print(f"\nms until the load event: median {median(times.values())}, most {max(times.values())}: {times}")
+
+
+def test_a_reader_is_offered_no_change(world, visit):
+    page = visit(world, "/ui/", extra_http_headers={"Authorization": f"Bearer {world.reader}"})
+    assert not {"Tokens", "Keys and values", "Backups"} & {text.strip() for text in page.locator("nav a").all_inner_texts()}
+    for name, path, _ in PAGES:
+        if path.startswith("/ui/"):
+            answer = page.request.get(path)
+            assert answer.status == (403 if name in ["keys", "key", "tokens", "backups"] else 200), name
+            assert not re.search('name="request"|id="install"|href="[^"]*/new', answer.text()), name
+
+
+def test_the_browser_chooses_the_language_until_the_visitor_does(world, visit):
+    page = visit(world, "/ui/dns", locale="zh-CN")
+    expect(page.locator("html")).to_have_attribute("lang", "zh-Hans")
+    expect(page.locator("main")).to_contain_text("中国电信")
+    inspect(page, "chinese")
+    press(page, "English")
+    expect(page.locator("h1")).to_have_text("DNS lines")
+    press(page, "Dark")
+    follow(page, "Members")
+    expect(page.locator("html")).to_have_css("color-scheme", "dark")
+
+
+def test_the_keyboard_skips_the_navigation(world, visit):
+    page = visit(world, "/ui/dns")
+    for key in ["Tab", "Enter", "Tab", "Tab", "Enter"]:
+        page.keyboard.press(key)
+    expect(page.locator("h1")).to_have_text("Add a site")
