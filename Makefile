@@ -5,7 +5,7 @@ PLUGINS   := powerdns alidns cloudflare digitalocean dnspod hetzner huaweicloud 
 DIST      := plugins/dist
 WASM      := wasm32-wasip2
 # One process per test where cargo-nextest is installed, cargo's own runner otherwise.
-RUNNER    := $(shell cargo nextest --version >/dev/null 2>&1 && echo nextest run || echo test)
+RUNNER    := $(shell MAKEFLAGS= cargo nextest --version >/dev/null 2>&1 && echo nextest run || echo test)
 # The suites whose clients are not written in Rust, the longest first.
 SUITES    := console api gateways monitoring
 

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 
 targets() {
   local missing=() target libraries
-  libraries="$(rustc --print sysroot)/lib/rustlib"
+  libraries="$(MAKEFLAGS= rustc --print sysroot)/lib/rustlib"
   for target in wasm32-wasip2 wasm32-unknown-unknown; do
     [ -d "$libraries/$target/lib" ] || missing+=("$target")
   done

@@ -37,10 +37,11 @@ portolan dns providers set ali --plugin alidns --zone example.com \
   --credential-file access-key-id=ID --credential-file access-key-secret=KEY
 echo 'mail 600 A 192.0.2.25' >example.com.zone";
 
-/// Four shards with a replica each, which have copied their masters.
+/// Four shards with a replica each, which have copied their masters. Masters vote only for a replica that they know.
 const CLUSTER: &str = "make run; make valkey; portolan namespace create shop
 portolan cluster create shop/cart --replicas 2 --nodes $(echo 127.0.0.1:700{1..8} | tr ' ' ,)
-sleep 5; portolan cluster show shop/cart --status | grep -c ' up$' | grep 8";
+sleep 5; portolan cluster show shop/cart --status | grep -c ' up$' | grep 8
+for port in 700{1..8}; do redis-cli -p $port cluster nodes; done | grep -c slave | grep 32";
 
 /// A node whose DNS steering can be imported, and a Redis cluster of one node.
 const OTHER_TOOLS: &str =

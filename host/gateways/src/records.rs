@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_dns::{DomainName, RecordKey, Ttl, ZoneName};
+use portolan_rdata::with_dots;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -95,18 +96,37 @@ impl DesiredValue {
 
 impl From<Document> for Records {
     fn from(document: Document) -> Self {
-        let entries = document.records.into_iter();
-        let sets = entries.map(|entry| (entry.key, entry.set)).collect();
+        let mut sets = BTreeMap::new();
+        for Entry { key, mut set } in document.records {
+            for DesiredValue::Plain(content) | DesiredValue::Detailed { content, .. } in
+                &mut set.values
+            {
+                // The daemon shows a host of one label with a dot. Clients compare canonical forms.
+                if content.ends_with('.')
+                    && let Ok(canonical) = portolan_dns::canonical(&key.rtype, content)
+                {
+                    *content = canonical;
+                }
+            }
+            sets.insert(key, set);
+        }
         Self { sets }
     }
 }
 
 impl From<Records> for Document {
     fn from(records: Records) -> Self {
-        let entries = records
-            .sets
-            .into_iter()
-            .map(|(key, set)| Entry { key, set });
+        let entries = records.sets.into_iter().map(|(key, mut set)| {
+            for DesiredValue::Plain(content) | DesiredValue::Detailed { content, .. } in
+                &mut set.values
+            {
+                // The daemon takes a host without any dot, as in `0 localhost`, as relative to the zone.
+                if !content.contains('.') {
+                    *content = with_dots(key.rtype.as_str(), content);
+                }
+            }
+            Entry { key, set }
+        });
         Self {
             records: entries.collect(),
         }
@@ -143,7 +163,7 @@ mod tests {
                 "values": [host, {"content": "5 mx.example.com", "weight": 3, "enabled": false}],
             }]})
         };
-        let records: Records = from_value(document("0 localhost.")).unwrap();
+        let records: Records = from_value(document("0 localhost")).unwrap();
         assert_eq!(json!(records), document("0 localhost."));
     }
 
