@@ -8,7 +8,7 @@ use aho_corasick::AhoCorasick;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use portolan_api::routes;
-use portolan_consensus::{ClusterKey, Invitation, StandbyCode};
+use portolan_consensus::{Invitation, StandbyCode, key_file};
 use portolan_tests::{
     AliStub, Client, Daemon, Kvrocks, KvrocksNode, KvrocksOptions, Port, built_plugins, eventually,
     files,
@@ -155,7 +155,7 @@ async fn group(home: &Path, search: &mut Search) -> ([Daemon; 3], String) {
     accepted(&client, "POST", "/api/v1/members", standby).await;
     third.ready().await;
 
-    let key = ClusterKey::read(first.data()).unwrap();
+    let key = key_file::read(first.data()).unwrap();
     search.secret("the cluster key", key.to_bytes().to_vec());
     let pem = fs::read_to_string(first.certificates().join("member.key")).unwrap();
     let pem: String = pem.lines().filter(|it| !it.starts_with('-')).collect();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use portolan_consensus::documents::decode;
-use portolan_consensus::{Authorities, ClusterKey, StandbyCode, WELCOME_PATH};
+use portolan_consensus::{Authorities, StandbyCode, WELCOME_PATH, key_file};
 use portolan_tests::{Client, Daemon, Network, PATIENCE, eventually};
 use portolan_tls::{
     ANY_MEMBER, Authority, Fingerprint, Identity, MEMBER_ALPN, MemberName, pinned,
@@ -163,7 +163,7 @@ pub(crate) fn authority_key(data: &Path) -> Vec<u8> {
     let text = fs::read(data.join("tls/founded.json")).unwrap();
     let mut authorities: Authorities = decode("founded.json", &text).unwrap();
     let (context, sealed) = authorities.sealed_keys().next().unwrap();
-    let key = ClusterKey::read(data).unwrap();
+    let key = key_file::read(data).unwrap();
     let sealed = STANDARD.decode(sealed).unwrap();
     key.open(&context, &sealed).unwrap().to_vec()
 }

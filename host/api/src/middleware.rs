@@ -147,12 +147,7 @@ async fn contained(
     match tokio::time::timeout(HANDLER_TIME, handler).await {
         Ok(Ok(Ok(response))) => Ok(response),
         // The panic hook has counted and logged it.
-        Ok(Err(_panic)) => Err(ApiError::new(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            "internal",
-            "an internal error ended this request; whether it took effect is not known, and the log has the \
-             details",
-        )),
+        Ok(Err(_panic)) => Err(panicked()),
         Err(_) => Err(ApiError::new(
             StatusCode::GATEWAY_TIMEOUT,
             "unknown_outcome",
@@ -162,6 +157,16 @@ async fn contained(
             ),
         )),
     }
+}
+
+/// The answer to a request whose handler has panicked.
+pub(crate) fn panicked() -> ApiError {
+    ApiError::new(
+        StatusCode::INTERNAL_SERVER_ERROR,
+        "internal",
+        "an internal error ended this request; whether it took effect is not known, and the log has the \
+         details",
+    )
 }
 
 #[cfg(test)]

@@ -4,35 +4,33 @@
 //! The first byte of a connection tells TLS from HTTP. Plain HTTP is only served where nobody else can listen.
 
 mod certificates;
+mod gate;
 mod handshake;
 
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use http::{HeaderValue, Request, StatusCode, header};
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use portolan_consensus::{Member, Strangers, TLS_REQUIRED};
+use portolan_consensus::{Strangers, TLS_REQUIRED};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tower::Service;
 
 pub use self::certificates::Certificates;
+pub use self::gate::StartupGate;
 use self::handshake::{Caller, Failed, Waiting, common_name, is_http2, shake};
+use crate::ApiError;
 use crate::connection::Connection;
-use crate::form::Form;
-use crate::upload::Upload;
-use crate::{ApiError, health};
 
 /// How long running requests may take to finish once the daemon shuts down.
 const DRAIN_TIME: Duration = Duration::from_secs(10);
@@ -54,51 +52,6 @@ const HTTP2_HEAD: u32 = 64 << 10;
 
 /// The pause between two attempts to accept when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// The gate that all requests pass. Until the daemon opens it, it answers that the daemon is starting.
-///
-/// A member with much data takes seconds to load it. Meanwhile `/healthz` already answers.
-#[derive(Clone, Default)]
-pub struct StartupGate(Arc<Behind>);
-
-/// What is behind the gate.
-#[derive(Default)]
-struct Behind {
-    router: OnceLock<Router>,
-    member: OnceLock<Member>,
-}
-
-impl StartupGate {
-    /// A gate that is closed.
-    pub fn new() -> Self {
-        Self::default()
-    }
-
-    /// From now on requests reach `router`. A second call changes nothing.
-    pub fn open(&self, router: Router) {
-        let _ = self.0.router.set(router);
-    }
-
-    /// From now on other members reach `member` over TLS. A second call changes nothing.
-    pub fn admit_members(&self, member: Member) {
-        let _ = self.0.member.set(member);
-    }
-
-    async fn pass(self, request: Request<Incoming>) -> Result<Response, Infallible> {
-        let (request, _answered) = Upload::of(request);
-        match self.0.router.get() {
-            Some(router) => router.clone().call(request).await,
-            None if request.uri().path() == "/healthz" => {
-                Ok(health::healthz().await.into_response())
-            }
-            None => Ok(Form::of(request.uri().path()).tell(ApiError::new(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "starting",
-                "the daemon is starting and loads its data; try again in a moment",
-            ))),
-        }
-    }
-}
 
 /// Whom the listener serves in clear, and its certificates for all others. `Clone` is cheap.
 #[derive(Clone)]
@@ -267,7 +220,7 @@ impl Server {
             // Not a part of this task, for which the shutdown waits. While the daemon starts, the other member
             // has to call again.
             Caller::Member(stream) => {
-                if let Some(member) = self.gate.0.member.get().cloned() {
+                if let Some(member) = self.gate.member().cloned() {
                     tokio::spawn(async move {
                         member.serve_certified_peer(stream, reached.remote).await;
                     });

@@ -116,9 +116,9 @@ impl Backup {
         let mut part = begin();
         let mut last = None;
         for (space, key, record) in self.contents.rows_after(self.after.as_ref()) {
-            part = postcard::to_extend(&(space, key, record), part).map_err(io::Error::other)?;
+            part = postcard::to_extend(&(space, &key, record), part).map_err(io::Error::other)?;
             self.rows += 1;
-            last = Some((space, key.clone()));
+            last = Some((space, key));
             if part.len() >= PART_BYTES {
                 break;
             }

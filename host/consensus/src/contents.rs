@@ -27,7 +27,7 @@ impl Contents {
     pub fn rows_after<'a>(
         &'a self,
         after: Option<&'a (Space, Key)>,
-    ) -> impl Iterator<Item = (Space, &'a Key, &'a Record)> {
+    ) -> impl Iterator<Item = (Space, Key, Record)> {
         self.0.iter_after(after)
     }
 }

@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::ops::Not;
 use std::path::{Path, PathBuf};
 
+use portolan_seal::ClusterKey;
 use portolan_store::{ClusterId, Incarnation, MemberId, Run};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -13,7 +14,6 @@ use zeroize::Zeroizing;
 use crate::error::StartError;
 use crate::feature_level::FeatureLevel;
 use crate::files::write_atomically;
-use crate::key::ClusterKey;
 use crate::tls::files::TlsDir;
 
 /// The version of `member.json`. A new field needs no new one, if an older daemon may ignore and drop it.

@@ -24,8 +24,9 @@ pub enum Feature {
     FirstRelease = 1,
 }
 
-/// How often a member compares its level with the group's. Only a leader that has a higher one asks others.
+/// How often a member with a higher level than the group's tries to raise it, and how often other members look.
 const INTERVAL: Duration = Duration::from_secs(1);
+const RARELY: Duration = Duration::from_secs(60);
 /// How long another member may take to tell its level.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
@@ -101,6 +102,7 @@ impl Member {
 /// Follows the group's level, and raises it while this member leads.
 pub(crate) async fn follow(member: WeakMember) {
     while let Some(member) = member.upgrade().filter(|member| !member.is_stopping()) {
+        let mut level = member.watch(Space::System, KEY, Revision::LATEST);
         let group = member.group();
         if let Some(raised) = member.raised_level() {
             if let Err(error) = raised.document.check(&group.versions, group.dir.path()) {
@@ -122,7 +124,8 @@ pub(crate) async fn follow(member: WeakMember) {
             }
         }
         drop(member);
-        tokio::time::sleep(INTERVAL).await;
+        let pause = if is_ahead { INTERVAL } else { RARELY };
+        let _ = tokio::time::timeout(pause, level.changed()).await;
     }
 }
 

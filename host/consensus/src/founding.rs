@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
+use portolan_seal::ClusterKey;
 use portolan_store::{ClusterId, Incarnation, MemberId};
 use portolan_tls::Fingerprint;
 
 use crate::data_dir::{DataDir, MemberFile};
 use crate::error::StartError;
-use crate::key::ClusterKey;
 use crate::tls::authorities::Authorities;
 
 /// The id of a founding member that was given none.

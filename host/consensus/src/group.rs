@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
+use portolan_seal::ClusterKey;
 use portolan_store::{ClusterId, Incarnation, MemberId, MemberNode};
 
 use crate::data_dir::{DataDir, MemberFile};
 use crate::error::StartError;
-use crate::key::ClusterKey;
 use crate::options::Options;
 use crate::tls::credentials::Tls;
 use crate::versions::Versions;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use portolan_seal::ClusterKey;
 use portolan_store::raft::LogId;
 use portolan_store::{Assembler, Image, Incarnation};
 
 use crate::data_dir::{DataDir, MemberFile};
 use crate::error::{Error, StartError};
 use crate::group::Group;
-use crate::key::ClusterKey;
 use crate::member::{Member, WeakMember};
 use crate::options::Options;
 use crate::peers::link::{Link, LinkError};

@@ -2,24 +2,23 @@
 
 use std::path::Path;
 
+use portolan_seal::ClusterKey;
+
 use crate::data_dir;
 use crate::error::StartError;
-use crate::key::ClusterKey;
 
-impl ClusterKey {
-    /// Reads `cluster.key` of a data directory, whether or not a daemon works there.
-    ///
-    /// # Errors
-    /// When the file is missing, damaged, or cannot be read.
-    pub fn read(data: &Path) -> Result<Self, StartError> {
-        data_dir::read_key(data)
-    }
+/// Reads `cluster.key` of a data directory, whether or not a daemon works there.
+///
+/// # Errors
+/// When the file is missing, damaged, or cannot be read.
+pub fn read(data: &Path) -> Result<ClusterKey, StartError> {
+    data_dir::read_key(data)
+}
 
-    /// Writes `cluster.key` of a data directory that no daemon works in.
-    ///
-    /// # Errors
-    /// When a daemon does, or the file cannot be written.
-    pub fn write(&self, data: &Path) -> Result<(), StartError> {
-        data_dir::DataDir::open(data)?.write_key(self)
-    }
+/// Writes `cluster.key` of a data directory that no daemon works in.
+///
+/// # Errors
+/// When a daemon does, or the file cannot be written.
+pub fn write(key: &ClusterKey, data: &Path) -> Result<(), StartError> {
+    data_dir::DataDir::open(data)?.write_key(key)
 }

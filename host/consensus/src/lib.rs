@@ -36,9 +36,7 @@ mod handover;
 mod invitation;
 mod join;
 mod journal;
-mod key;
-mod key_file;
-mod key_id;
+pub mod key_file;
 mod leader;
 mod leading;
 mod log;
@@ -61,6 +59,7 @@ mod runs;
 mod standing;
 mod start;
 mod strangers;
+mod succession;
 mod telemetry;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -83,13 +82,12 @@ pub use invitation::{
     Admission, Application, BadCode, Invitation, JOIN_PATH, StandbyCode, WELCOME_PATH, Welcoming,
 };
 pub use journal::{Journal, JournalEvent, Kind};
-pub use key::{ClusterKey, SealError};
-pub use key_id::KeyId;
 pub use member::{Committed, Leadership, Member, NotReady};
 pub use membership_change::MembershipChange;
 pub use metrics::MetricsView;
 pub use options::{Limits, Options, Profile, RaftOptions, ReadMode, StartMode};
 pub use peers::{PEER_PATH, PEER_PROTOCOL, TLS_REQUIRED};
+pub use portolan_seal::{ClusterKey, KeyId, SealError};
 pub use portolan_store::{
     Consistency, Event, Guard, Key, MemberId, Objects, Op, Page, Record, Revision, Scan, Space,
     State, Txn, Watch, WatchError, files, object,

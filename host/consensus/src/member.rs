@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
+use portolan_seal::ClusterKey;
 use portolan_store::raft::Membership;
 use portolan_store::{
     Checkpointer, Consistency, MemberId, MemberNode, Op, Page, Raft, Record, Revision, Scan, Space,
@@ -19,7 +20,6 @@ use tokio_util::sync::CancellationToken;
 use crate::disk::DiskTrouble;
 use crate::error::{Error, StartError};
 use crate::group::Group;
-use crate::key::ClusterKey;
 use crate::log::LogStore;
 use crate::options::{Limits, RaftOptions};
 use crate::peers::message::{Forward, ForwardReply};

@@ -82,6 +82,10 @@ fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
         group.is_known_here();
     }
     raft.runtime_config().elect(has_vote(membership, group));
+    // A leader without other members has nothing to time.
+    let needs_ticks = metrics.state != ServerState::Leader || membership.nodes().count() > 1;
+    raft.runtime_config()
+        .tick(needs_ticks || membership != committed);
     let peers: BTreeMap<MemberId, String> = membership
         .nodes()
         .filter(|(id, _)| **id != group.id)

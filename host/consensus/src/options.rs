@@ -82,7 +82,7 @@ pub struct RaftOptions {
     pub snapshot_after: u64,
     /// This many entries before that checkpoint stay in the log, for members that lag a little.
     pub log_keep: u64,
-    /// The size of a log file, in bytes. Only whole files are purged from the disk.
+    /// The size of a log file, in bytes. Only whole files are purged, and the last one is also kept in memory.
     pub log_chunk_bytes: u64,
     /// How often changed keys are written to disk, in milliseconds; a restart replays the log from there.
     pub checkpoint_ms: u64,
@@ -98,7 +98,7 @@ impl Default for RaftOptions {
             election_ms: None,
             snapshot_after: 20_000,
             log_keep: 5_000,
-            log_chunk_bytes: 16 << 20,
+            log_chunk_bytes: 4 << 20,
             checkpoint_ms: 1_000,
             read: ReadMode::Quorum,
         }

@@ -10,6 +10,7 @@ use std::path::Path;
 
 use openraft::alias;
 use openraft::vote::RaftLeaderId;
+use portolan_seal::ClusterKey;
 use portolan_store::raft::{LogId, Membership, StoredMembership, TypeConfig};
 use portolan_store::{
     Checkpoint, CheckpointError, ClusterId, Incarnation, Key, MemberId, MemberNode, Record,
@@ -18,7 +19,6 @@ use portolan_store::{
 
 use crate::data_dir::{DataDir, MemberFile};
 use crate::error::StartError;
-use crate::key::ClusterKey;
 
 /// What the store knows of the old group's members, by the beginnings of its keys in the space `system`. The
 /// new group has other members, certificates and keys.
@@ -100,7 +100,7 @@ impl Restoration {
         let founder = alias::LeaderIdOf::<TypeConfig>::new(0, id);
         let applied = LogId::new(founder, revision.0 + AHEAD);
         self.state.applied = Some(applied);
-        self.state.membership = StoredMembership::new(Some(applied), alone);
+        self.state.membership = StoredMembership::new(Some(applied), alone).into();
 
         let write = |error: CheckpointError| match error {
             CheckpointError::Io(error) => {

@@ -63,6 +63,11 @@ impl Keyring {
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         self.answer_members();
         let follow = async {
+            // Most groups have never rotated their key.
+            let mut plan = self.member.watch(Space::System, KEY, Revision::LATEST);
+            while self.member.peek(Space::System, KEY).is_none() {
+                plan.changed().await;
+            }
             loop {
                 if let Err(error) = self.step().await {
                     // Usually an election. The next step tries again.

@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_consensus::documents::{Document, Documents, encode};
 use portolan_consensus::testing::start_ready;
-use portolan_consensus::{ClusterKey, Consistency, Space, Txn};
+use portolan_consensus::{ClusterKey, Consistency, Space, Txn, key_file};
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -55,7 +55,7 @@ async fn done(keyring: &Keyring) -> KeyStatus {
 async fn a_rotation_seals_every_secret_again_and_drops_the_old_key() {
     let data = tempfile::tempdir().unwrap();
     let member = start_ready(data.path()).await;
-    let old = ClusterKey::read(data.path()).unwrap();
+    let old = key_file::read(data.path()).unwrap();
     let lost = ClusterKey::random();
     for (key, name) in [(&old, "a"), (&old, "b"), (&lost, "c")] {
         let (place, document) = (format!("account/{name}"), encode(&sealed(key, name)));
@@ -81,7 +81,7 @@ async fn a_rotation_seals_every_secret_again_and_drops_the_old_key() {
     assert_eq!((after.secrets, after.outdated), (3, 0));
     assert_eq!(after.locked, ["the secret of c"]);
 
-    let new = ClusterKey::read(data.path()).unwrap();
+    let new = key_file::read(data.path()).unwrap();
     assert_eq!(new.ids(), after.keys);
     assert!(new.ids().len() == 1 && new.ids() != old.ids());
     assert_eq!(member.cluster_key().unwrap().ids(), new.ids());

@@ -112,7 +112,7 @@ impl Kv {
         let state = self.member.state(Consistency::Linearizable).await?;
         let known = std::mem::take(deadlines).of;
         let all = state.range(Space::System, RENEWED, "");
-        for id in all.filter_map(|(key, _)| id_in(key)) {
+        for id in all.filter_map(|(key, _)| id_in(&key)) {
             if let Some((deadline, renewal)) = known.get(&id) {
                 deadlines.set(id, *deadline, *renewal);
             }

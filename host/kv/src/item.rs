@@ -20,7 +20,7 @@ pub struct Item {
 
 impl Item {
     pub(crate) fn find(state: &State, key: &Key) -> Option<Self> {
-        Some(Self::new(state, key, state.get(Space::User, key)?))
+        Some(Self::new(state, key, &state.get(Space::User, key)?))
     }
 
     pub(crate) fn new(state: &State, key: &Key, record: &Record) -> Self {

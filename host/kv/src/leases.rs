@@ -40,7 +40,7 @@ impl Kv {
     pub async fn leases(&self) -> Result<Vec<Lease>, KvError> {
         let state = self.member.state(Consistency::Linearizable).await?;
         let all = state.range(Space::System, GRANTED, "");
-        all.map(|(key, record)| Ok(decode(key, &record.value)?))
+        all.map(|(key, record)| Ok(decode(&key, &record.value)?))
             .collect()
     }
 
@@ -65,9 +65,10 @@ impl Kv {
         let state = self.member.state(Consistency::Linearizable).await?;
         let prefix = id.keys();
         let listed = state.range(Space::System, &prefix, "");
-        let keys = listed.map(|(entry, record)| (&entry[prefix.len()..], record.modified));
+        let keys =
+            listed.map(|(entry, record)| (Key::from(&entry[prefix.len()..]), record.modified));
         let keys = keys.filter(|(key, revision)| is_at(&state, Space::User, key, *revision));
-        Ok(keys.map(|(key, _)| key.into()).collect())
+        Ok(keys.map(|(key, _)| key).collect())
     }
 
     /// Lets a lease that this member has shown last for its whole time again.

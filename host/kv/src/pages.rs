@@ -64,7 +64,7 @@ impl Kv {
                 } else {
                     record.value.len()
                 };
-            page.items.push(Item::new(&state, key, record));
+            page.items.push(Item::new(&state, &key, &record));
         }
         if page.next.is_some() && page.revision == state.revision() {
             self.pinned.keep(state);

@@ -196,7 +196,7 @@ impl Comparison {
     }
 }
 
-fn revision(record: Option<&Record>) -> Revision {
+fn revision(record: Option<Record>) -> Revision {
     record.map_or(Revision::ZERO, |record| record.modified)
 }
 

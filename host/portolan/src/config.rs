@@ -56,6 +56,8 @@ pub struct Config {
     pub standby: bool,
     /// Speak in clear beyond loopback, too.
     pub insecure: bool,
+    /// The threads of the listener, of Raft and of the users' keys; 0 for half of the cores.
+    pub store_threads: usize,
     /// Who is let in.
     pub access: AccessOptions,
     /// The operator's certificates.
@@ -105,6 +107,7 @@ impl Default for Config {
             join: Vec::new(),
             standby: false,
             insecure: false,
+            store_threads: 0,
             access: AccessOptions::default(),
             tls: TlsFiles::default(),
             log: LogOptions::default(),

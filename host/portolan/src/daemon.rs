@@ -27,6 +27,7 @@ use portolan_shards::Shards;
 use portolan_steering::{PluginProviders, Ports, Steering};
 use prometheus::Registry;
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -50,22 +51,31 @@ pub struct Daemon {
     registry: Registry,
     listener: TcpListener,
     address: SocketAddr,
+    store: Handle,
 }
 
 impl Daemon {
-    /// Binds the listener. All parts register their metrics in `registry`.
-    pub async fn from_config(config: Config, registry: Registry) -> Result<Self, DaemonError> {
+    /// Binds the listener. All parts register their metrics in `registry`. `store` is the
+    /// [`store_runtime`](crate::store_runtime).
+    pub async fn from_config(
+        config: Config,
+        registry: Registry,
+        store: Handle,
+    ) -> Result<Self, DaemonError> {
         let listen = |source| DaemonError::Listen {
             address: config.listen,
             source,
         };
-        let listener = TcpListener::bind(config.listen).await.map_err(listen)?;
+        let listener = run_on(&store, TcpListener::bind(config.listen))
+            .await?
+            .map_err(listen)?;
         let address = listener.local_addr().map_err(listen)?;
         Ok(Self {
             config,
             registry,
             listener,
             address,
+            store,
         })
     }
 
@@ -84,6 +94,7 @@ impl Daemon {
             registry,
             listener,
             address,
+            store,
         } = self;
         let is_open = config.is_open();
         // The first steps show no token.
@@ -97,16 +108,17 @@ impl Daemon {
         let stop = CancellationToken::new();
         // Tasks that run until the shutdown.
         let mut parts = JoinSet::new();
-        parts.spawn(serve(
+        let serving = serve(
             listener,
             door.clone(),
             Security::new(is_open, Arc::clone(&certificates), handshakes),
             stop.clone().cancelled_owned(),
-        ));
+        );
+        parts.spawn_on(serving, &store);
         parts.spawn(certificates.follow(stop.clone()));
 
         let (state, nameserver) = tokio::select! {
-            started = start(config, registry, address, tls) => started?,
+            started = start(config, registry, address, tls, &store) => started?,
             () = &mut shutdown => return Ok(()),
         };
         let state = Arc::new(state);
@@ -114,7 +126,7 @@ impl Daemon {
         let access = Arc::clone(&state.access);
         let dns = nameserver.as_ref().map(Nameserver::address);
         parts.spawn(Arc::clone(&access).run(stop.clone()));
-        parts.spawn(Arc::clone(&state.kv).run(stop.clone()));
+        parts.spawn_on(Arc::clone(&state.kv).run(stop.clone()), &store);
         parts.spawn(Arc::clone(&state.steering).run(stop.clone()));
         parts.spawn(Arc::clone(&state.shards).run(stop.clone()));
         parts.spawn(Arc::clone(&state.keyring).run(stop.clone()));
@@ -159,6 +171,15 @@ impl Daemon {
     }
 }
 
+/// Runs `work` on a runtime, which thereby gets its sockets and its tasks.
+async fn run_on<T: Send + 'static>(
+    runtime: &Handle,
+    work: impl Future<Output = T> + Send + 'static,
+) -> Result<T, DaemonError> {
+    let task = AbortOnDropHandle::new(runtime.spawn(work));
+    task.await.map_err(|_| DaemonError::Panicked)
+}
+
 /// Returns when one of the daemon's parts has panicked. A daemon that went on without that part would look
 /// healthy and do half of its work.
 async fn one_panics(parts: &mut JoinSet<()>) {
@@ -184,6 +205,7 @@ async fn start(
     registry: Registry,
     address: SocketAddr,
     tls: Tls,
+    store: &Handle,
 ) -> Result<(ApiState, Option<Nameserver>), DaemonError> {
     let start = config.start_mode()?;
     refuse_to_lock_everybody_out(&config, &start)?;
@@ -206,8 +228,8 @@ async fn start(
         limits: config.limits.clone(),
         tls,
         registry: registry.clone(),
-    })
-    .await?;
+    });
+    let member = run_on(store, member).await??;
     let access = Access::new(member.clone(), config.access, lets_all_in, own_data.clone())?;
     let sandbox = Sandbox::with_compiler(sandbox, &registry, plugins::compiler())?;
     let signers = Signers {

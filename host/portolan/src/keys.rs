@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use portolan_consensus::files::write_atomically;
-use portolan_consensus::{ClusterKey, StartError};
+use portolan_consensus::{ClusterKey, StartError, key_file};
 use portolan_keyring::{export, import, is_export};
 use zeroize::Zeroizing;
 
@@ -76,7 +76,7 @@ impl KeyCommand {
 }
 
 fn show(data: &Path) -> anyhow::Result<()> {
-    for (place, id) in ClusterKey::read(data)?.ids().into_iter().enumerate() {
+    for (place, id) in key_file::read(data)?.ids().into_iter().enumerate() {
         let role = match place {
             0 => "seals new secrets",
             _ => "opens secrets; a rotation is in progress",
@@ -88,7 +88,7 @@ fn show(data: &Path) -> anyhow::Result<()> {
 
 impl Export {
     fn run(self) -> anyhow::Result<()> {
-        let key = ClusterKey::read(&self.data)?;
+        let key = key_file::read(&self.data)?;
         let text = export(&key, &self.passphrase.choose()?)?;
         let Some(file) = self.output else {
             return Ok(stdout().write_all(text.as_bytes())?);
@@ -109,12 +109,12 @@ impl Import {
         if !self.data.join("member.json").exists() {
             bail!("{data} holds no member: name the data directory of one that has lost its key");
         }
-        match ClusterKey::read(&self.data) {
+        match key_file::read(&self.data) {
             Ok(_) => bail!("{data} has its key; nothing was changed"),
             Err(StartError::BadKeyFile { .. }) => {}
             Err(error) => return Err(error.into()),
         }
-        read_key(&self.file, &self.passphrase)?.write(&self.data)?;
+        key_file::write(&read_key(&self.file, &self.passphrase)?, &self.data)?;
         eprintln!("{data} has its key again. Start its member as before.");
         Ok(())
     }

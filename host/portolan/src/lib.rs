@@ -28,6 +28,7 @@ mod sealed;
 mod signals;
 mod signing;
 mod source;
+pub mod store_runtime;
 mod systemd;
 pub mod telemetry;
 

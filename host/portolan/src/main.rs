@@ -12,7 +12,9 @@ use clap::{CommandFactory as _, Parser as _};
 use clap_complete::{Shell, generate};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use portolan::cli::{Command, ConfigCommand, Options};
-use portolan::{Cli, ConfigError, Daemon, DaemonError, Signals, config, panics, telemetry};
+use portolan::{
+    Cli, ConfigError, Daemon, DaemonError, Signals, config, panics, store_runtime, telemetry,
+};
 use portolan_client::ClientError;
 use portolan_trace::Export;
 use prometheus::Registry;
@@ -107,8 +109,8 @@ fn serve(options: &Options) -> anyhow::Result<()> {
         .unwrap_or_else(|| config.listen.to_string());
     let traces = Export::start(&config.trace, instance)?;
     telemetry::start(&config.log, traces.as_ref())?;
-    // The allocator asks for huge pages, which nearly doubles the resident memory of many small values for a
-    // few per cent of speed. A kernel without huge pages is not an error.
+    // Huge pages nearly double the resident memory of many small values, for a few per cent of speed. A kernel
+    // without them is not an error.
     let _ = nix::sys::prctl::set_thp_disable(true);
     raise_open_files();
     for warning in loaded.warnings {
@@ -121,13 +123,16 @@ fn serve(options: &Options) -> anyhow::Result<()> {
         .enable_all()
         .build()
         .context("cannot start the runtime")?;
+    let store = store_runtime::start(loaded.config.store_threads)
+        .context("cannot start the threads of the store")?;
     let outcome = runtime.block_on(async {
         let signals = Signals::new().context("cannot install the signal handlers")?;
-        let daemon = Daemon::from_config(loaded.config, registry).await?;
+        let daemon = Daemon::from_config(loaded.config, registry, store.handle().clone()).await?;
         Ok(daemon.run(signals.first()).await?)
     });
     // Work that still blocks a thread is abandoned.
     runtime.shutdown_timeout(Duration::from_secs(1));
+    store.shutdown_timeout(Duration::from_secs(1));
     outcome
 }
 

@@ -19,6 +19,8 @@ const LAYERS: &[&[(&str, &str)]] = &[
         ("console", "Pages for browsers, from the public API alone."),
         ("tls", "Certificates, and whom to trust."),
         ("trace", "Traces across members, and their export."),
+        ("histogram", "Replaces a dependency of the Raft library."),
+        ("seal", "The cluster key, and what is sealed with it."),
         ("store", "One member's copy of the replicated store."),
     ],
     &[

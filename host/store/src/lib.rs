@@ -2,7 +2,7 @@
 //!
 //! `portolan-consensus` agrees with the other members on the entries of a log. The [`StateMachine`] applies
 //! them here, in the same order on every member, so all copies become equal. It has three parts:
-//! - the *state* (`state`, `store`, `watch`): an ordered map in memory that serves every read and watch;
+//! - the *state* (`state`, `row`, `store`, `watch`): an ordered map in memory that serves every read and watch;
 //! - the *checkpoint* (`checkpoint`): a copy of the state on disk, written in the background;
 //! - the *snapshot* (`snapshot`): the state as it is sent to a member that lags.
 //!
@@ -18,6 +18,7 @@ pub mod machine;
 mod member_node;
 mod objects;
 pub mod raft;
+mod row;
 mod snapshot;
 mod state;
 mod state_machine;

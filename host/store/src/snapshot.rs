@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -23,7 +22,7 @@ impl Image {
     pub fn meta(&self) -> SnapshotMeta {
         SnapshotMeta {
             last_log_id: self.0.applied,
-            last_membership: self.0.membership.clone(),
+            last_membership: (*self.0.membership).clone(),
         }
     }
 }
@@ -96,9 +95,9 @@ impl Iterator for Disassembler {
         let mut bytes = 0;
         let mut rows = self.image.0.iter_after(self.after.as_ref());
         for (space, key, record) in rows.by_ref() {
-            self.sums.add(space, key, record);
+            self.sums.add(space, &key, &record);
             bytes += key.len() + record.value.len() + 32;
-            piece.rows.push((space, key.clone(), record.clone()));
+            piece.rows.push((space, key, record));
             if bytes >= PIECE_BYTES {
                 break;
             }
@@ -134,11 +133,6 @@ impl Assembler {
     pub fn push(&mut self, piece: Piece) -> Result<(), String> {
         for (space, key, record) in piece.rows {
             self.sums.add(space, &key, &record);
-            // Copy the bytes: a slice would keep the whole received frame in memory.
-            let record = Record {
-                value: Bytes::copy_from_slice(&record.value),
-                ..record
-            };
             self.state.set(space, key, Some(record));
         }
         let Some(sums) = piece.end else { return Ok(()) };
@@ -162,13 +156,15 @@ impl Assembler {
             return Err("its last piece is missing".into());
         }
         self.state.applied = meta.last_log_id;
-        self.state.membership = meta.last_membership.clone();
+        self.state.membership = meta.last_membership.clone().into();
         Ok(Image(Arc::new(self.state)))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
     use crate::types::{Revision, Txn};
 
@@ -191,13 +187,7 @@ mod tests {
                 assembler.push(piece).unwrap();
             }
             let arrived = assembler.finish(&image.meta()).unwrap();
-            let rows = |image: &Image| {
-                image
-                    .0
-                    .iter()
-                    .map(|(s, k, r)| (s, k.clone(), r.clone()))
-                    .collect::<Vec<_>>()
-            };
+            let rows = |image: &Image| image.0.iter().collect::<Vec<_>>();
             assert_eq!(rows(&arrived), rows(&image), "{keys} keys of {value} bytes");
             assert_eq!(arrived.0.live_bytes(), image.0.live_bytes());
         }

@@ -6,10 +6,13 @@
 
 use std::collections::HashMap;
 use std::ops::Bound;
+use std::sync::Arc;
 
 use imbl::OrdMap;
+use smol_str::SmolStr;
 
 use crate::raft::{LogId, Outcome, StoredMembership};
+use crate::row::Row;
 use crate::types::{Event, Key, Op, Page, Record, Revision, Scan, Space, Txn};
 
 /// About what a key costs in memory besides its bytes; counted as live data.
@@ -18,12 +21,13 @@ pub(crate) const ROW_OVERHEAD: u64 = 96;
 /// The result of all applied log entries.
 #[derive(Clone, Default)]
 pub struct State {
-    spaces: [OrdMap<Key, Record>; Space::ALL.len()],
+    /// Short keys lie in the nodes of the map, so a search for one follows no pointers to them.
+    spaces: [OrdMap<SmolStr, Row>; Space::ALL.len()],
     live_bytes: u64,
     /// The last applied entry.
     pub applied: Option<LogId>,
     /// The membership as of `applied`.
-    pub membership: StoredMembership,
+    pub membership: Arc<StoredMembership>,
 }
 
 /// What changed since the last checkpoint.
@@ -59,8 +63,8 @@ impl State {
     }
 
     /// Reads one key.
-    pub fn get(&self, space: Space, key: &str) -> Option<&Record> {
-        self.spaces[space as usize].get(key)
+    pub fn get(&self, space: Space, key: &str) -> Option<Record> {
+        self.spaces[space as usize].get(key).map(Row::record)
     }
 
     /// The keys that begin with `prefix`, in order, from `start` on.
@@ -69,28 +73,27 @@ impl State {
         space: Space,
         prefix: &'a str,
         start: &'a str,
-    ) -> impl Iterator<Item = (&'a Key, &'a Record)> {
+    ) -> impl Iterator<Item = (Key, Record)> {
         let bounds = (Bound::Included(start.max(prefix)), Bound::Unbounded);
         let rest = self.spaces[space as usize].range::<_, str>(bounds);
         rest.take_while(move |(key, _)| key.starts_with(prefix))
+            .map(|(key, row)| (key.clone().into(), row.record()))
     }
 
     pub(crate) fn scan(&self, space: Space, scan: &Scan) -> Page {
         let after = scan.after.as_ref();
         let rows = self.range(space, &scan.prefix, after.map_or("", |key| key));
-        let mut rows = rows.skip_while(|(key, _)| Some(*key) == after);
+        let mut rows = rows.skip_while(|(key, _)| Some(key) == after);
         let items = rows.by_ref().take(scan.limit.unwrap_or(usize::MAX));
         Page {
-            items: items
-                .map(|(key, record)| (key.clone(), record.clone()))
-                .collect(),
+            items: items.collect(),
             more: rows.next().is_some(),
             revision: self.revision(),
         }
     }
 
     /// All rows, space by space in key order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (Space, &Key, &Record)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Space, Key, Record)> {
         self.iter_after(None)
     }
 
@@ -98,7 +101,7 @@ impl State {
     pub fn iter_after<'a>(
         &'a self,
         after: Option<&'a (Space, Key)>,
-    ) -> impl Iterator<Item = (Space, &'a Key, &'a Record)> {
+    ) -> impl Iterator<Item = (Space, Key, Record)> {
         let first = after.map_or(Space::ALL[0], |(space, _)| *space);
         Space::ALL
             .into_iter()
@@ -110,7 +113,7 @@ impl State {
                 };
                 self.spaces[space as usize]
                     .range::<_, str>((start, Bound::Unbounded))
-                    .map(move |(key, record)| (space, key, record))
+                    .map(move |(key, row)| (space, key.clone().into(), row.record()))
             })
     }
 
@@ -119,10 +122,10 @@ impl State {
         let map = &mut self.spaces[space as usize];
         let old = match record {
             Some(record) => {
-                self.live_bytes += row_bytes(&key, &record);
-                map.insert(key.clone(), record)
+                self.live_bytes += row_bytes(&key, &record.value);
+                map.insert(key.clone().into(), Row::new(&record))
             }
-            None => map.remove(&key),
+            None => map.remove(&*key),
         };
         if let Some(old) = old {
             self.live_bytes -= row_bytes(&key, &old);
@@ -137,9 +140,8 @@ impl State {
         mut changed: impl FnMut(Event),
     ) -> Outcome {
         for guard in &txn.guards {
-            let actual = self
-                .get(guard.space, &guard.key)
-                .map_or(Revision::ZERO, |record| record.modified);
+            let row = self.spaces[guard.space as usize].get(&*guard.key);
+            let actual = row.map_or(Revision::ZERO, Row::modified);
             if actual != guard.expected {
                 return Outcome::GuardFailed {
                     space: guard.space,
@@ -158,13 +160,13 @@ impl State {
                         created: revision,
                         modified: revision,
                     };
-                    self.live_bytes += row_bytes(key, &record);
-                    let before = match map.get_mut(key) {
+                    self.live_bytes += row_bytes(key, &record.value);
+                    let before = match map.get_mut(&**key) {
                         Some(slot) => {
-                            record.created = slot.created;
-                            Some(std::mem::replace(slot, record.clone()))
+                            record.created = slot.created();
+                            Some(std::mem::replace(slot, Row::new(&record)))
                         }
-                        None => map.insert(key.clone(), record.clone()),
+                        None => map.insert(key.clone().into(), Row::new(&record)),
                     };
                     if let Some(before) = &before {
                         self.live_bytes -= row_bytes(key, before);
@@ -177,7 +179,7 @@ impl State {
                     });
                 }
                 Op::Delete { space, key } => {
-                    let Some(before) = self.spaces[*space as usize].remove(key) else {
+                    let Some(before) = self.spaces[*space as usize].remove(&**key) else {
                         continue;
                     };
                     self.live_bytes -= row_bytes(key, &before);
@@ -194,8 +196,8 @@ impl State {
     }
 }
 
-fn row_bytes(key: &Key, record: &Record) -> u64 {
-    (key.len() + record.value.len()) as u64 + ROW_OVERHEAD
+fn row_bytes(key: &Key, value: &impl AsRef<[u8]>) -> u64 {
+    (key.len() + value.as_ref().len()) as u64 + ROW_OVERHEAD
 }
 
 #[cfg(test)]

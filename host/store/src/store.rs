@@ -35,7 +35,7 @@ impl Store {
 
     /// Reads one key.
     pub fn get(&self, space: Space, key: &str) -> Option<Record> {
-        self.state.read().get(space, key).cloned()
+        self.state.read().get(space, key)
     }
 
     /// Reads keys in order. Works on a clone, so that a long scan blocks nobody.
@@ -66,7 +66,7 @@ impl Store {
     /// The last applied entry, and the membership as of that entry.
     pub fn applied(&self) -> (Option<LogId>, StoredMembership) {
         let state = self.state.read();
-        (state.applied, state.membership.clone())
+        (state.applied, (*state.membership).clone())
     }
 
     /// Whether the membership has this member, as of the last applied entry.
@@ -103,7 +103,7 @@ impl Store {
                 Payload::Blank => Outcome::Applied,
                 Payload::Membership(membership) => {
                     state.membership =
-                        StoredMembership::new(Some(entry.log_id), membership.clone());
+                        StoredMembership::new(Some(entry.log_id), membership.clone()).into();
                     Outcome::Applied
                 }
                 Payload::Normal(command) => {
@@ -131,7 +131,7 @@ impl Store {
         let changes = Changes {
             rows: std::mem::take(&mut *self.unwritten.lock()),
             applied: state.applied,
-            membership: state.membership.clone(),
+            membership: (*state.membership).clone(),
         };
         (Image(Arc::new(state.clone())), changes)
     }

@@ -33,6 +33,8 @@ pub struct Revision(pub u64);
 impl Revision {
     /// Before all changes; as a guard: "the key does not exist".
     pub const ZERO: Revision = Revision(0);
+    /// After all changes so far: a watch from here gets only those to come.
+    pub const LATEST: Revision = Revision(u64::MAX);
 }
 
 impl fmt::Display for Revision {
@@ -146,7 +148,11 @@ pub struct Txn {
 impl Txn {
     /// An empty transaction, to build on.
     pub fn new() -> Self {
-        Self::default()
+        Self {
+            guards: Vec::new(),
+            // Most have one change, and the log keeps thousands of them in memory.
+            ops: Vec::with_capacity(1),
+        }
     }
 
     /// Adds "`key` still has revision `expected`" ([`Revision::ZERO`]: does not exist).

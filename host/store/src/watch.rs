@@ -147,6 +147,15 @@ impl Watch {
         }
     }
 
+    /// Waits until anything may have changed since the last call, for a caller that then reads the state itself. It
+    /// cannot fall behind. When the member stops, it waits for ever.
+    pub async fn changed(&mut self) {
+        if self.next().await == Err(WatchError::Closed) {
+            std::future::pending::<()>().await;
+        }
+        self.cursor = Cursor::At(self.ring.borrow().next());
+    }
+
     /// The next change, if there is one already. The changes of one revision arrive together.
     ///
     /// # Errors
@@ -265,5 +274,27 @@ mod tests {
                 oldest: Revision(50)
             })
         );
+    }
+
+    #[test]
+    fn a_waiter_wakes_once_for_any_number_of_changes() {
+        let history = History::starting_after(Revision::ZERO);
+        let change = |key: &str| Event {
+            revision: Revision(1),
+            space: Space::User,
+            key: key.into(),
+            record: None,
+        };
+        history.extend([change("a")]);
+        let mut watch = history.watch(Space::User, "a".into(), Revision::LATEST);
+        let mut wakes = || futures_util::FutureExt::now_or_never(watch.changed()).is_some();
+        history.extend([change("b")]);
+        assert!(!wakes());
+        for count in [2, MAX_EVENTS + 1, 1] {
+            history.extend(vec![change("a"); count]);
+            assert_eq!([wakes(), wakes()], [true, false], "{count}");
+        }
+        history.close();
+        assert!(!wakes());
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use portolan_seal::ClusterKey;
 use portolan_store::Incarnation;
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +11,6 @@ use super::{Admission, Application, Invitation, JOIN_PATH, Secret};
 use crate::data_dir::{DataDir, MemberFile};
 use crate::error::StartError;
 use crate::group::Group;
-use crate::key::ClusterKey;
 use crate::options::Options;
 use crate::tls::files::{read, write};
 

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use portolan_seal::ClusterKey;
 use portolan_store::MemberId;
 use portolan_tls::Fingerprint;
 use schemars::JsonSchema;
@@ -12,7 +13,6 @@ use super::https::post;
 use super::{Admission, Secret, StandbyCode, WELCOME_PATH};
 use crate::error::{Error, StartError};
 use crate::group::Group;
-use crate::key::ClusterKey;
 use crate::member::Member;
 use crate::membership::is_there;
 use crate::membership_change::MembershipChange;

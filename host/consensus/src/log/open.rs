@@ -18,7 +18,7 @@ use crate::data_dir::{DataDir, MemberFile};
 use crate::error::StartError;
 
 /// Entries in memory, so that replication and apply rarely read the disk.
-const CACHE_ENTRIES: usize = 10_000;
+const CACHE_ENTRIES: usize = 4_096;
 /// The same bound in bytes.
 const CACHE_BYTES: usize = 16 << 20;
 

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use portolan_store::{Incarnation, MemberId};
 use portolan_tls::{MemberName, MemberTls};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 
@@ -60,6 +61,8 @@ pub(crate) struct Link {
     /// This member's certificate; without one, the link is in clear.
     tls: Option<Tls>,
     telemetry: Option<Arc<Telemetry>>,
+    /// Where its connections run, whoever uses it first; none for the caller's runtime.
+    pub(super) runtime: Option<Handle>,
 }
 
 impl Link {
@@ -72,6 +75,7 @@ impl Link {
             refusal: Mutex::default(),
             tls: None,
             telemetry: None,
+            runtime: None,
         }
     }
 
@@ -152,7 +156,12 @@ impl Link {
             if let Some(connection) = slot.as_ref().filter(usable) {
                 return Ok(connection.clone());
             }
-            let connection = self.open(deadline).await?;
+            let mut opening = Box::pin(self.open(deadline));
+            let opened = std::future::poll_fn(|context| {
+                let _entered = self.runtime.as_ref().map(Handle::enter);
+                opening.as_mut().poll(context)
+            });
+            let connection = opened.await?;
             *slot = Some(connection.clone());
             Ok::<_, String>(connection)
         };

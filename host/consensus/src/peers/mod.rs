@@ -16,7 +16,7 @@
 //!
 //! [`frame`] is the wire format, [`message`] the requests and replies, [`answer`] what replies are wrapped in, [`dial`]
 //! opens connections, [`link`] is the client side, [`place`] where it dials, [`server`] the server side, [`network`]
-//! the adapter for openraft.
+//! the adapter for openraft, and [`piggyback`] saves some of its messages.
 
 pub(crate) mod answer;
 pub(crate) mod dial;
@@ -26,6 +26,7 @@ mod frozen;
 pub(crate) mod link;
 pub(crate) mod message;
 pub(crate) mod network;
+mod piggyback;
 mod place;
 pub(crate) mod server;
 

@@ -6,20 +6,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::Stream;
+use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::RPCOption;
 use openraft::network::v2::RaftNetworkV2;
+use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
 use parking_lot::Mutex;
 use portolan_store::raft::{Membership, TypeConfig, Vote};
 use portolan_store::{Disassembler, Image, Incarnation, MemberId, MemberNode, Snapshot};
+use tokio::runtime::Handle;
 
 use super::link::{Link, LinkError};
 use super::message::{InstallSnapshot, Message, PreVote, SnapshotPiece};
+use super::piggyback::piggyback;
 use crate::error::Error;
 use crate::group::Group;
 use crate::telemetry::Telemetry;
@@ -31,6 +35,7 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
 /// For writing a whole snapshot to the other member's disk.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 
+type Called<T> = Result<T, RPCError<TypeConfig>>;
 type Links = HashMap<(MemberId, Option<Incarnation>), Arc<Link>>;
 
 /// The links to all members, one each.
@@ -38,6 +43,7 @@ type Links = HashMap<(MemberId, Option<Incarnation>), Arc<Link>>;
 pub(crate) struct Peers {
     group: Arc<Group>,
     links: Arc<Mutex<Links>>,
+    runtime: Handle,
     telemetry: Arc<Telemetry>,
 }
 
@@ -46,6 +52,7 @@ impl Peers {
         Self {
             group,
             links: Arc::default(),
+            runtime: Handle::current(),
             telemetry,
         }
     }
@@ -57,10 +64,11 @@ impl Peers {
         if let Some(link) = links.get(&key) {
             return link.clone();
         }
-        let link = Link::to(self.group.address_of(id, node))
+        let mut link = Link::to(self.group.address_of(id, node))
             .from(&self.group)
             .expecting(id, node.incarnation)
             .measured(self.telemetry.clone());
+        link.runtime = Some(self.runtime.clone());
         let link = Arc::new(link);
         // A link from before this member had a group would introduce itself wrongly forever.
         if self.group.cluster().is_some() {
@@ -103,11 +111,7 @@ pub(crate) struct PeerNetwork {
 }
 
 impl PeerNetwork {
-    async fn call<M: Message>(
-        &self,
-        message: &M,
-        timeout: Duration,
-    ) -> Result<M::Reply, RPCError<TypeConfig>> {
+    async fn call<M: Message>(&self, message: &M, timeout: Duration) -> Called<M::Reply> {
         self.link.call(message, timeout).await.map_err(|error| {
             if let LinkError::Remote(Error::Removed { members, .. }) = &error {
                 self.group.was_removed(members.clone());
@@ -128,7 +132,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Called<AppendEntriesResponse<TypeConfig>> {
         let timeout = if request.entries.is_empty() {
             option.hard_ttl()
         } else {
@@ -137,11 +141,22 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         self.call(&request, timeout).await
     }
 
+    fn stream_append<'s, S>(
+        &'s mut self,
+        appends: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Called<BoxStream<'s, Called<StreamAppendResult<TypeConfig>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        stream_append_sequential(self, Box::pin(piggyback(appends)), option)
+    }
+
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Called<VoteResponse<TypeConfig>> {
         self.call(&request, option.hard_ttl()).await
     }
 
@@ -149,7 +164,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         &mut self,
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Called<VoteResponse<TypeConfig>> {
         self.call(&PreVote(request), option.hard_ttl()).await
     }
 
@@ -195,7 +210,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Called<TransferLeaderResponse<TypeConfig>> {
         self.call(&request, option.hard_ttl()).await
     }
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest,
 };
+use portolan_seal::ClusterKey;
 use portolan_store::raft::{SnapshotMeta, TypeConfig};
 use portolan_store::{Assembler, Disassembler, MemberId, Snapshot};
 use portolan_tls::MemberName;
@@ -25,7 +26,6 @@ use super::message::{
     PreVote, PullSnapshot, PulledPiece, Question, SnapshotPiece, Welcome,
 };
 use crate::error::Error;
-use crate::key::ClusterKey;
 use crate::member::Member;
 
 /// Replies that wait for the socket.
@@ -154,6 +154,9 @@ async fn serve(
     drop(queue);
     // Queued replies are still sent before the connection ends.
     let _ = writer.await;
+    if let Some(caller) = session.caller.get() {
+        member.succeed(*caller).await;
+    }
 }
 
 async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use portolan_seal::ClusterKey;
 use portolan_store::{ClusterId, MemberId};
 use portolan_tls::{Authority, Fingerprint, TlsError};
 use rustls::pki_types::CertificateDer;
@@ -12,7 +13,6 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::document::Document;
 use crate::error::StartError;
-use crate::key::ClusterKey;
 
 /// The group's certificate authorities, with their sealed keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,8 +17,8 @@ use crate::member::{Member, WeakMember};
 
 /// Where members report their certificates, by id.
 const REPORTS: &str = "tls/members/";
-/// How often a member looks for something to do. It only reads memory.
-const INTERVAL: Duration = Duration::from_millis(250);
+/// How often a member looks for something to do although neither the documents nor the leader have changed.
+const INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after a change that the group did not take.
 const RETRY: Duration = Duration::from_secs(1);
 /// How often a member checks its certificate although no authority has changed.
@@ -58,6 +58,9 @@ pub(crate) fn check(group: &Group) -> Result<(), StartError> {
 pub(crate) async fn run(member: WeakMember, stop: CancellationToken) {
     let mut upkeep = Upkeep::default();
     while let Some(member) = member.upgrade() {
+        let mut documents = member.watch(Space::System, "tls/", Revision::LATEST);
+        let mut leadership = member.leadership();
+        leadership.mark_unchanged();
         let done = tokio::select! {
             done = upkeep.round(&member) => done,
             () = stop.cancelled() => return,
@@ -72,6 +75,8 @@ pub(crate) async fn run(member: WeakMember, stop: CancellationToken) {
         };
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
+            () = documents.changed() => {}
+            Ok(()) = leadership.changed() => {}
             () = stop.cancelled() => return,
         }
     }
@@ -282,8 +287,8 @@ mod tests {
     use portolan_store::Incarnation;
 
     use super::*;
+    use crate::ClusterKey;
     use crate::data_dir::{DataDir, MemberFile};
-    use crate::key::ClusterKey;
     use crate::options::Options;
     use crate::testing::options;
 

@@ -74,7 +74,7 @@ impl Checkpoint {
             }
         };
         state.applied = entry.applied;
-        state.membership = entry.membership.clone();
+        state.membership = entry.membership.clone().into();
         let checkpoint = Self {
             root: root.to_path_buf(),
             catalogue,
@@ -122,7 +122,7 @@ impl Checkpoint {
         let rows = changes
             .rows
             .iter()
-            .map(|((space, key), record)| (*space, key, record.as_ref()));
+            .map(|((space, key), record)| (*space, key.clone(), record.clone()));
         let extent = self.rows.append(self.entry.extent, rows)?;
         self.enter(Entry {
             file: self.entry.file,
@@ -148,7 +148,7 @@ impl Checkpoint {
             file: number,
             extent,
             applied: state.applied,
-            membership: state.membership.clone(),
+            membership: (*state.membership).clone(),
         })?;
         self.rows = rows;
         self.remove_others()

@@ -145,10 +145,10 @@ impl RowsFile {
     }
 
     /// Writes rows behind `extent`, and returns the new extent once they are on disk.
-    pub(super) fn append<'a>(
+    pub(super) fn append(
         &mut self,
         extent: Extent,
-        rows: impl Iterator<Item = (Space, &'a Key, Option<&'a Record>)>,
+        rows: impl Iterator<Item = (Space, Key, Option<Record>)>,
     ) -> Result<Extent, CheckpointError> {
         let mut written = extent;
         let mut synced = extent.bytes;

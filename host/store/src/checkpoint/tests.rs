@@ -47,10 +47,7 @@ fn filled(keys: usize) -> Living {
 }
 
 fn rows(state: &State) -> Vec<(Space, Key, Record)> {
-    state
-        .iter()
-        .map(|(s, k, r)| (s, k.clone(), r.clone()))
-        .collect()
+    state.iter().collect()
 }
 
 fn assert_holds(root: &Path, state: &State) {

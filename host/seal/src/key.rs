@@ -79,7 +79,8 @@ impl ClusterKey {
         Ring::new(keys.collect::<Option<Vec<Key>>>()?).map(Self::of)
     }
 
-    pub(crate) fn to_text(&self) -> Zeroizing<String> {
+    /// The form that [`ClusterKey::from_text`] reads.
+    pub fn to_text(&self) -> Zeroizing<String> {
         let ring = self.0.read();
         let line = 2 * KEY_BYTES + 1;
         // One that grew would leave parts of itself in memory.
@@ -117,7 +118,7 @@ impl ClusterKey {
     }
 
     /// Replaces the keys of this value and all its clones.
-    pub(crate) fn become_like(&self, other: &ClusterKey) {
+    pub fn become_like(&self, other: &ClusterKey) {
         let ring = other.0.read().clone();
         *self.0.write() = ring;
     }

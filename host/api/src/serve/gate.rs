@@ -1,0 +1,84 @@
+//! Where a request goes: nowhere while the daemon starts, and then to the router, on one of two runtimes.
+
+use std::convert::Infallible;
+use std::sync::{Arc, OnceLock};
+
+use axum::Router;
+use axum::response::{IntoResponse, Response};
+use http::{Request, StatusCode};
+use hyper::body::Incoming;
+use portolan_consensus::{Member, PEER_PATH};
+use tokio::runtime::Handle;
+use tokio_util::task::AbortOnDropHandle;
+use tower::{Service as _, ServiceExt as _};
+
+use crate::form::Form;
+use crate::middleware::panicked;
+use crate::upload::Upload;
+use crate::{ApiError, health};
+
+/// The gate that all requests pass. Until the daemon opens it, it answers that the daemon is starting.
+///
+/// A member with much data takes seconds to load it. Meanwhile `/healthz` already answers.
+#[derive(Clone, Default)]
+pub struct StartupGate(Arc<Behind>);
+
+/// What is behind the gate.
+#[derive(Default)]
+struct Behind {
+    router: OnceLock<(Router, Handle)>,
+    member: OnceLock<Member>,
+}
+
+impl StartupGate {
+    /// A gate that is closed.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// From now on requests reach `router`. Those that may compute for long run on the caller's runtime, not on the
+    /// listener's. A second call changes nothing.
+    pub fn open(&self, router: Router) {
+        let _ = self.0.router.set((router, Handle::current()));
+    }
+
+    /// From now on other members reach `member` over TLS. A second call changes nothing.
+    pub fn admit_members(&self, member: Member) {
+        let _ = self.0.member.set(member);
+    }
+
+    pub(super) fn member(&self) -> Option<&Member> {
+        self.0.member.get()
+    }
+
+    pub(super) async fn pass(self, request: Request<Incoming>) -> Result<Response, Infallible> {
+        let (request, _answered) = Upload::of(request);
+        match self.0.router.get() {
+            Some((router, _)) if is_quick(request.uri().path()) => {
+                router.clone().call(request).await
+            }
+            Some((router, runtime)) => {
+                let form = Form::of(request.uri().path());
+                let task = AbortOnDropHandle::new(runtime.spawn(router.clone().oneshot(request)));
+                task.await.unwrap_or_else(|_| Ok(form.tell(panicked())))
+            }
+            None if request.uri().path() == "/healthz" => {
+                Ok(health::healthz().await.into_response())
+            }
+            None => Ok(Form::of(request.uri().path()).tell(ApiError::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "starting",
+                "the daemon is starting and loads its data; try again in a moment",
+            ))),
+        }
+    }
+}
+
+/// Whether a path's work is bounded by the size of its request, and not by that of the store.
+fn is_quick(path: &str) -> bool {
+    matches!(
+        path,
+        "/write" | "/read" | "/healthz" | "/readyz" | PEER_PATH
+    ) || path.starts_with("/api/v1/kv/")
+        || path.ends_with("/keep-alive")
+}

@@ -1,0 +1,120 @@
+//! Takes the place of the crate `base2histogram`, as far as openraft and `raft-log` use it.
+//!
+//! The first histogram of that crate (up to 0.2.4) fills tables for all 16 precisions: 26 MiB in every member, for
+//! statistics that Portolan does not read. This one has a bucket for each power of two, and no tables. Delete it, and
+//! its `[patch]` in the workspace's manifest, when the original makes only the tables that are used.
+
+#![forbid(unsafe_code)]
+
+use std::fmt;
+use std::marker::PhantomData;
+
+/// Counts values by the number of their binary digits.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Histogram<T = ()>([u64; 65], PhantomData<T>);
+
+impl Default for Histogram {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Histogram {
+    /// One without values.
+    pub fn new() -> Self {
+        Self([0; 65], PhantomData)
+    }
+
+    /// Counts a value.
+    pub fn record(&mut self, value: u64) {
+        self.record_n(value, 1);
+    }
+
+    /// Counts a value several times.
+    pub fn record_n(&mut self, value: u64, times: u64) {
+        self.0[(u64::BITS - value.leading_zeros()) as usize] += times;
+    }
+
+    /// How many values were counted.
+    pub fn total(&self) -> u64 {
+        self.0.iter().sum()
+    }
+
+    /// The percentiles, each rounded down to a power of two.
+    pub fn percentile_stats(&self) -> PercentileStats {
+        let samples = self.total();
+        let [p50, p90, p99, p99_9] = [500, 900, 990, 999].map(|permille| {
+            let (rank, mut seen) = ((samples * permille).div_ceil(1_000), 0);
+            let digits = self.0.iter().position(|count| {
+                seen += count;
+                seen >= rank
+            });
+            digits
+                .and_then(|it| it.checked_sub(1))
+                .map_or(0, |it| 1 << it)
+        });
+        PercentileStats {
+            samples,
+            p50,
+            p90,
+            p99,
+            p99_9,
+        }
+    }
+}
+
+/// The number of values, and their percentiles.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names are the percentiles")]
+pub struct PercentileStats {
+    pub samples: u64,
+    pub p50: u64,
+    pub p90: u64,
+    pub p99: u64,
+    pub p99_9: u64,
+}
+
+impl fmt::Display for PercentileStats {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{self:?}")
+    }
+}
+
+/// Histograms as text, a line for each.
+#[derive(Default)]
+pub struct AsciiChart(String);
+
+impl AsciiChart {
+    /// One without histograms.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Adds a histogram.
+    #[must_use]
+    pub fn add(self, name: &str, histogram: Histogram) -> Self {
+        Self(format!(
+            "{}{name}: {}\n",
+            self.0,
+            histogram.percentile_stats()
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_of_any_size_are_counted() {
+        let mut histogram = Histogram::new();
+        for (value, times) in [(0, 500), (1, 400), (100, 90), (u64::MAX, 10)] {
+            histogram.record_n(value, times);
+        }
+        let it = histogram.percentile_stats();
+        assert_eq!(
+            [it.samples, it.p50, it.p90, it.p99, it.p99_9],
+            [1_000, 0, 1, 64, 1 << 63]
+        );
+    }
+}

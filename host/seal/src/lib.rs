@@ -1,0 +1,11 @@
+//! The cluster key, with which secrets are sealed in the store.
+//!
+//! `portolan-consensus` keeps it in the data directory and hands it to new members. Other crates get it from there.
+
+#![forbid(unsafe_code)]
+
+mod key;
+mod key_id;
+
+pub use key::{ClusterKey, SealError};
+pub use key_id::KeyId;
