@@ -42,6 +42,8 @@ pub(crate) struct Answer {
     pub(crate) additionals: Vec<Record>,
     /// Whether clients on other lines may get a different answer.
     pub(crate) differs_by_line: bool,
+    /// Whether the dice have selected a value.
+    pub(crate) is_random: bool,
     /// The name under which similar answers are counted, if it is not the requested name. There can
     /// be any number of names below a wildcard or a delegation, and of names that do not exist.
     pub(crate) source: Option<LowerName>,
@@ -58,6 +60,7 @@ impl Answer {
             authorities: Vec::new(),
             additionals: Vec::new(),
             differs_by_line: false,
+            is_random: false,
             source: None,
         }
     }
@@ -175,6 +178,7 @@ impl Search<'_> {
             rtype => Some(rtype),
         };
         if let Some(view) = rtype.and_then(|rtype| node.get(line, rtype)) {
+            self.answer.is_random |= view.is_weighted();
             self.answer.answers.extend(view.answer(owner, dice));
             return Step::Done;
         }
@@ -187,6 +191,7 @@ impl Search<'_> {
         let Some(alias) = alias else {
             return self.negative(ResponseCode::NoError, Kind::NoData);
         };
+        self.answer.is_random |= alias.is_weighted();
         let records = alias.answer(owner, dice);
         let target = records.iter().find_map(|record| match &record.data {
             RData::CNAME(target) => Some(target.0.clone()),

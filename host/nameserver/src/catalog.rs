@@ -1,5 +1,7 @@
 //! All zones in memory: one immutable catalog per version of the store.
 
+use std::sync::Arc;
+
 use hickory_proto::rr::{LowerName, RecordType};
 use imbl::HashMap;
 use portolan_consensus::documents::{DocumentError, decode};
@@ -79,6 +81,12 @@ impl Catalog {
             self.zones.remove(&name);
         }
         Ok(())
+    }
+
+    /// The apex of a zone that is served, by the key of the zone's own document.
+    pub(crate) fn apex_at(&self, key: &Key) -> Option<Arc<Apex>> {
+        let name = wire::name(documents::zone_of(key)?.as_str()).ok()?;
+        self.zones.get(&LowerName::from(name))?.apex.clone()
     }
 
     /// The zone with this name, if it is served.

@@ -54,7 +54,8 @@ pub(crate) async fn follow(
             return;
         };
         revision = read;
-        show(catalog, catalogs, meter);
+        meter.serves(&catalog);
+        catalogs.send_replace(Arc::new(catalog));
     }
 }
 
@@ -70,27 +71,24 @@ async fn take_changes(watch: &mut Watch, catalogs: &Catalogs, meter: &Meter) -> 
         // together, so no catalog shows part of a transaction.
         while let Some(event) = next {
             if revision.is_some_and(|revision| revision != event.revision) {
-                show(catalog.clone(), catalogs, meter);
+                catalogs.send_replace(Arc::new(catalog.clone()));
             }
             revision = Some(event.revision);
-            take(&mut catalog, &event);
+            take(&mut catalog, &event, meter);
             next = match watch.next().now_or_never() {
                 Some(Ok(event)) => Some(event),
                 // The next call returns the error again.
                 Some(Err(_)) | None => None,
             };
         }
-        show(catalog, catalogs, meter);
+        catalogs.send_replace(Arc::new(catalog));
     }
 }
 
-fn take(catalog: &mut Catalog, event: &Event) {
+fn take(catalog: &mut Catalog, event: &Event, meter: &Meter) {
+    let before = catalog.apex_at(&event.key);
     if let Err(error) = catalog.take(&event.key, event.record.as_ref()) {
         tracing::error!(%error, "a dns change cannot be served; the previous version stays");
     }
-}
-
-fn show(catalog: Catalog, catalogs: &Catalogs, meter: &Meter) {
-    meter.catalogd(&catalog);
-    catalogs.send_replace(Arc::new(catalog));
+    meter.zone_changed(before.as_deref(), catalog.apex_at(&event.key).as_deref());
 }

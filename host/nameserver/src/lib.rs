@@ -9,6 +9,7 @@
 //! * `follow` → `catalog`, `zone`: the zones in memory, as a series of immutable catalogs.
 //! * `lines`, `lines_file`, `client`: identify the client and its line.
 //! * `answer` → `respond` → `serve`: from the question to the packet (the first two pure).
+//! * `usual` → `prepared`: the short way for most queries over UDP.
 //! * `nameserver`: the sockets and tasks; `shared`: the state that they share.
 //! * `limiter`: response rate limiting. `transfer`, `notify`: support for secondaries.
 
@@ -31,6 +32,7 @@ mod meter;
 mod nameserver;
 mod notify;
 mod options;
+mod prepared;
 mod providers;
 mod respond;
 mod serial;
@@ -38,6 +40,7 @@ mod serve;
 mod settings;
 mod shared;
 mod transfer;
+mod usual;
 mod wire;
 mod zone;
 

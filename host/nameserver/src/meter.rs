@@ -4,6 +4,7 @@ use hickory_proto::op::ResponseCode;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
 use crate::catalog::Catalog;
+use crate::zone::Apex;
 
 /// The server's metrics, for this member only.
 #[derive(Clone)]
@@ -88,7 +89,7 @@ impl Meter {
             .set(i64::try_from(open).unwrap_or(i64::MAX));
     }
 
-    pub(crate) fn catalogd(&self, catalog: &Catalog) {
+    pub(crate) fn serves(&self, catalog: &Catalog) {
         self.serial.reset();
         let mut zones = 0;
         for apex in catalog.served() {
@@ -98,6 +99,19 @@ impl Meter {
                 .set(apex.serial.0.into());
         }
         self.zones.set(zones);
+    }
+
+    /// One zone has come, has changed or is gone.
+    pub(crate) fn zone_changed(&self, before: Option<&Apex>, after: Option<&Apex>) {
+        self.zones
+            .add(i64::from(after.is_some()) - i64::from(before.is_some()));
+        if let Some(apex) = after {
+            let serial = self.serial.with_label_values(&[&apex.origin.to_string()]);
+            serial.set(apex.serial.0.into());
+        } else if let Some(apex) = before {
+            // It fails if there is nothing to remove.
+            let _ = self.serial.remove_label_values(&[&apex.origin.to_string()]);
+        }
     }
 }
 

@@ -51,7 +51,7 @@ impl Nameserver {
         let lines = LinesFile::open(options.lines.clone())?;
         let meter = Meter::new(registry)?;
         let (catalog, revision) = follow::read(&member).await?;
-        meter.catalogd(&catalog);
+        meter.serves(&catalog);
         let (udp, tcp, address) = bind(listen).await?;
         let shared = Arc::new(Shared {
             limiter: Limiter::new(options.rate.clone()),

@@ -13,12 +13,12 @@ use crate::lines::Lines;
 use crate::serial::Serial;
 
 /// The length of a header (RFC 1035 §4.1.1).
-const HEADER: usize = 12;
+pub(crate) const HEADER: usize = 12;
 /// The UDP message size that every client accepts.
-const SMALLEST: u16 = 512;
+pub(crate) const SMALLEST: u16 = 512;
 
 /// The UDP message size that the server advertises. Queries are far shorter.
-const OFFERED: u16 = 1232;
+pub(crate) const OFFERED: u16 = 1232;
 
 /// How a query arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,6 +59,10 @@ pub(crate) struct Reply {
     /// The name under which similar answers are counted: the requested name, or a common name for
     /// answers to any number of names.
     pub(crate) subject: LowerName,
+    /// Whether clients on other lines may get another answer.
+    pub(crate) differs_by_line: bool,
+    /// Whether the next client may get another answer.
+    pub(crate) is_random: bool,
 }
 
 /// A requested zone transfer.
@@ -212,6 +216,8 @@ fn bare(head: &Head, rcode: ResponseCode) -> Response {
         message,
         longest: SMALLEST,
         kind: Kind::Error,
+        differs_by_line: false,
+        is_random: false,
         subject: LowerName::default(),
     })
 }
@@ -235,6 +241,8 @@ fn begin(request: &Message, query: &Query, transport: Transport) -> Reply {
         message,
         longest,
         kind: Kind::Error,
+        differs_by_line: false,
+        is_random: false,
         subject: LowerName::new(&query.name),
     }
 }
@@ -255,6 +263,7 @@ fn fill(mut reply: Reply, knowledge: &Knowledge<'_>, query: &Query, client: &Cli
         authorities,
         additionals,
         differs_by_line,
+        is_random,
         source,
     } = answer(knowledge.catalog, &question);
     let message = &mut reply.message;
@@ -267,7 +276,7 @@ fn fill(mut reply: Reply, knowledge: &Knowledge<'_>, query: &Query, client: &Cli
     if let (Some(edns), Some(subnet)) = (&mut message.edns, client.echo(scope)) {
         edns.options_mut().insert(subnet);
     }
-    reply.kind = kind;
+    (reply.kind, reply.differs_by_line, reply.is_random) = (kind, differs_by_line, is_random);
     if let Some(source) = source {
         reply.subject = source;
     }

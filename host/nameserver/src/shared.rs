@@ -4,12 +4,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use hickory_proto::rr::LowerName;
+
+use crate::answer::Kind;
 use crate::follow::Catalogs;
 use crate::limiter::{Limiter, Verdict};
 use crate::lines_file::LinesFile;
 use crate::meter::Meter;
 use crate::options::Options;
-use crate::respond::{Knowledge, Reply, Response, Transport, respond};
+use crate::respond::{Knowledge, Response, Transport, respond};
 
 /// The state that the server's tasks share.
 pub(crate) struct Shared {
@@ -35,10 +38,9 @@ impl Shared {
     }
 
     /// Whether a response may be sent over UDP.
-    pub(crate) fn admit(&self, source: IpAddr, reply: &Reply) -> Verdict {
+    pub(crate) fn admit(&self, source: IpAddr, kind: Kind, subject: &LowerName) -> Verdict {
         // The conversion cannot fail within a process's lifetime.
         let now_us = u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX);
-        self.limiter
-            .admit(source, reply.kind, &reply.subject, now_us)
+        self.limiter.admit(source, kind, subject, now_us)
     }
 }

@@ -306,6 +306,11 @@ impl View<'_> {
         }
     }
 
+    /// Whether the dice select the answer.
+    pub(crate) fn is_weighted(&self) -> bool {
+        self.pick(0).is_some()
+    }
+
     /// The value that `dice` picks; none if the values have no weights or all weights are 0.
     fn pick(&self, dice: u64) -> Option<&ServedValue> {
         let weight = |value: &ServedValue| u64::from(value.weight.unwrap_or(0));

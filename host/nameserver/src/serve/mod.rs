@@ -1,4 +1,5 @@
 //! The sockets of the server.
 
+mod datagrams;
 pub(crate) mod tcp;
 pub(crate) mod udp;

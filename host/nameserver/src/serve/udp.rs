@@ -9,12 +9,14 @@ use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use super::datagrams::Datagrams;
+use crate::catalog::Catalog;
 use crate::limiter::Verdict;
+use crate::lines::Lines;
+use crate::prepared::Responses;
 use crate::respond::{Response, Transport};
 use crate::shared::Shared;
 
-/// The longest query that is read. A query has one question and an OPT.
-const LONGEST_QUERY: usize = 4096;
 /// The pause after a socket error, so that a lasting error does not use all of the CPU.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -38,45 +40,67 @@ pub(crate) async fn serve(shared: Arc<Shared>, socket: UdpSocket, shutdown: &Can
 }
 
 async fn work(shared: Arc<Shared>, socket: Arc<UdpSocket>) {
-    let mut buffer = vec![0; LONGEST_QUERY];
-    let transport = Transport::Udp {
-        longest: shared.options.udp_bytes,
-    };
+    let (mut datagrams, mut responses) = (Datagrams::new(), Responses::default());
     loop {
-        let (length, source) = match socket.recv_from(&mut buffer).await {
-            Ok(received) => received,
-            Err(error) => {
-                tracing::debug!(%error, "a dns query could not be received");
-                tokio::time::sleep(PAUSE).await;
-                continue;
-            }
-        };
-        let packet = buffer.get(..length).unwrap_or_default();
-        if let Some(bytes) = reply(&shared, packet, source.ip(), transport)
-            && let Err(error) = socket.send_to(&bytes, source).await
-        {
-            tracing::debug!(%error, %source, "a dns answer could not be sent");
+        if let Err(error) = datagrams.receive(&socket).await {
+            tracing::debug!(%error, "a dns query could not be received");
+            tokio::time::sleep(PAUSE).await;
+            continue;
         }
+        let (catalog, lines) = (
+            Arc::clone(&shared.catalogs.borrow()),
+            shared.lines.current(),
+        );
+        for (packet, source, out) in datagrams.each() {
+            reply(
+                &shared,
+                &mut responses,
+                (&catalog, &lines),
+                packet,
+                source,
+                out,
+            );
+        }
+        datagrams.send(&socket).await;
+        // Under a flood, Raft must get its turn.
+        tokio::task::yield_now().await;
     }
 }
 
-/// The bytes to send back, if any.
-fn reply(shared: &Shared, packet: &[u8], source: IpAddr, transport: Transport) -> Option<Vec<u8>> {
-    let reply = match shared.respond(packet, source, transport) {
-        Response::Silence => return None,
-        Response::Reply(reply) => reply,
-        Response::Transfer(transfer) => transfer.over_udp(shared, source),
+/// Writes the bytes to send back into `out`, or leaves it empty.
+fn reply(
+    shared: &Shared,
+    responses: &mut Responses,
+    known: (&Arc<Catalog>, &Lines),
+    packet: &[u8],
+    source: IpAddr,
+    out: &mut Vec<u8>,
+) {
+    let longest = shared.options.udp_bytes;
+    let anew = || match shared.respond(packet, source, Transport::Udp { longest }) {
+        Response::Silence => None,
+        Response::Reply(reply) => Some(reply),
+        Response::Transfer(transfer) => Some(transfer.over_udp(shared, source)),
     };
-    shared.meter.answered("udp", reply.rcode());
-    match shared.admit(source, &reply) {
-        Verdict::Send => Some(reply.encode()),
+    let (rcode, verdict) = if let Some(it) = responses.respond(known, packet, source, longest, out)
+    {
+        (it.rcode, shared.admit(source, it.kind, &it.subject))
+    } else if let Some(it) = anew() {
+        *out = it.encode();
+        (it.rcode(), shared.admit(source, it.kind, &it.subject))
+    } else {
+        return out.clear();
+    };
+    shared.meter.answered("udp", rcode);
+    match verdict {
+        Verdict::Send => {}
         Verdict::Truncate => {
             shared.meter.limited("truncate");
-            Some(reply.encode_truncated())
+            *out = anew().map(|it| it.encode_truncated()).unwrap_or_default();
         }
         Verdict::Drop => {
             shared.meter.limited("drop");
-            None
+            out.clear();
         }
     }
 }

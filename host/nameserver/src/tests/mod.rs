@@ -1,5 +1,6 @@
 mod answering;
 mod fixtures;
+mod preparing;
 mod provider;
 mod replying;
 mod serving;

@@ -1,0 +1,141 @@
+//! Many datagrams with one system call each way.
+
+use std::io::{self, IoSlice, IoSliceMut};
+use std::net::IpAddr;
+use std::os::fd::AsRawFd as _;
+
+use nix::sys::socket::{MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg, sendmmsg};
+use tokio::io::Interest;
+use tokio::net::UdpSocket;
+
+const AT_ONCE: usize = 32;
+/// The longest query that is read. A query has one question and an OPT.
+const LONGEST_QUERY: usize = 4096;
+
+/// The queries that have arrived together, and their responses.
+pub(super) struct Datagrams {
+    queries: Vec<u8>,
+    /// The length and the sender of each.
+    received: Vec<(usize, Option<SockaddrStorage>)>,
+    responses: [Vec<u8>; AT_ONCE],
+}
+
+impl Datagrams {
+    pub(super) fn new() -> Self {
+        Self {
+            queries: vec![0; AT_ONCE * LONGEST_QUERY],
+            received: Vec::new(),
+            responses: Default::default(),
+        }
+    }
+
+    /// Waits for one query, and takes those that wait behind it, too.
+    pub(super) async fn receive(&mut self, socket: &UdpSocket) -> io::Result<()> {
+        self.received.clear();
+        self.responses.iter_mut().for_each(Vec::clear);
+        let receive = || {
+            let mut headers = MultiHeaders::preallocate(AT_ONCE, None);
+            let buffers = self.queries.chunks_mut(LONGEST_QUERY);
+            let mut buffers: Vec<_> = buffers.map(|it| [IoSliceMut::new(it)]).collect();
+            let all = recvmmsg(
+                socket.as_raw_fd(),
+                &mut headers,
+                &mut buffers,
+                MsgFlags::empty(),
+                None,
+            )?;
+            self.received.extend(all.map(|it| (it.bytes, it.address)));
+            Ok(())
+        };
+        socket.async_io(Interest::READABLE, receive).await
+    }
+
+    /// Each query, its sender, and the place for its response.
+    pub(super) fn each(&mut self) -> impl Iterator<Item = (&[u8], IpAddr, &mut Vec<u8>)> {
+        let queries = self.received.iter().zip(self.queries.chunks(LONGEST_QUERY));
+        queries
+            .zip(&mut self.responses)
+            .filter_map(|(((length, sender), query), response)| {
+                Some((query.get(..*length)?, address(sender.as_ref()?)?, response))
+            })
+    }
+
+    /// Sends the responses that are not empty. One that cannot be sent does not hold the others back.
+    pub(super) async fn send(&self, socket: &UdpSocket) {
+        let all = self.responses.iter().zip(&self.received);
+        let (responses, receivers): (Vec<_>, Vec<_>) = all
+            .filter(|(response, _)| !response.is_empty())
+            .map(|(response, (_, sender))| ([IoSlice::new(response)], *sender))
+            .unzip();
+        let mut done = 0;
+        while done < responses.len() {
+            let send = || {
+                let mut headers = MultiHeaders::preallocate(responses.len() - done, None);
+                let (rest, to) = (&responses[done..], &receivers[done..]);
+                Ok(sendmmsg(
+                    socket.as_raw_fd(),
+                    &mut headers,
+                    rest,
+                    to,
+                    [],
+                    MsgFlags::empty(),
+                )?
+                .count())
+            };
+            done += socket
+                .async_io(Interest::WRITABLE, send)
+                .await
+                .unwrap_or_else(|error| {
+                    tracing::debug!(%error, "a dns answer could not be sent");
+                    1
+                });
+        }
+    }
+}
+
+fn address(sender: &SockaddrStorage) -> Option<IpAddr> {
+    match sender.as_sockaddr_in() {
+        Some(v4) => Some(v4.ip().into()),
+        None => Some(sender.as_sockaddr_in6()?.ip().into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn each_client_gets_its_own_response_though_others_get_none_or_fail() {
+        for host in ["127.0.0.1:0", "[::1]:0"] {
+            let Ok(server) = UdpSocket::bind(host).await else {
+                eprintln!("left out, since this machine has no {host}");
+                continue;
+            };
+            let mut clients = Vec::new();
+            for number in 0..50 {
+                let client = UdpSocket::bind(host).await.unwrap();
+                client
+                    .send_to(&[number], server.local_addr().unwrap())
+                    .await
+                    .unwrap();
+                clients.push((number, client));
+            }
+            let (mut datagrams, mut seen) = (Datagrams::new(), 0);
+            while seen < clients.len() {
+                datagrams.receive(&server).await.unwrap();
+                for (query, sender, response) in datagrams.each() {
+                    assert!(sender.is_loopback());
+                    // The last is too long for UDP.
+                    *response = query.repeat([1, 0, 70_000][usize::from(query[0] % 3)]);
+                    seen += 1;
+                }
+                datagrams.send(&server).await;
+            }
+            for (number, client) in clients.iter().step_by(3) {
+                let mut response = [0xff; 2];
+                client.recv(&mut response).await.unwrap();
+                assert_eq!(response, [*number, 0xff]);
+            }
+        }
+    }
+}

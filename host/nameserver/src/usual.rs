@@ -1,0 +1,159 @@
+//! Reads the queries that resolvers usually send, without copying: one question of class IN, and perhaps an OPT with a
+//! client subnet or a cookie. Any other packet, and any with an error, is left to `respond`.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use ipnet::IpNet;
+
+use crate::respond::{HEADER, OFFERED, SMALLEST};
+
+/// The root's name and the type OPT (RFC 6891 §6.1.2).
+const OPT: [u8; 3] = [0, 0, 41];
+const SUBNET: [u8; 2] = [0, 8];
+const COOKIE: [u8; 2] = [0, 10];
+const CLASS_IN: [u8; 2] = [0, 1];
+/// The bits QR and OPCODE, and the bit RD, in a header's third byte.
+const NOT_A_QUERY: u8 = 0xf8;
+const RECURSION_DESIRED: u8 = 0x01;
+const DNSSEC_OK: u8 = 0x80;
+const LONGEST_LABEL: u8 = 63;
+
+/// A usual query.
+pub(crate) struct Usual<'a> {
+    header: &'a [u8; HEADER],
+    /// In the client's spelling.
+    name: &'a [u8],
+    rtype: [u8; 2],
+    opt: Option<Opt<'a>>,
+}
+
+struct Opt<'a> {
+    payload: u16,
+    flags: u8,
+    /// The data of the option, and its network.
+    subnet: Option<(&'a [u8], IpNet)>,
+}
+
+impl<'a> Usual<'a> {
+    pub(crate) fn read(packet: &'a [u8]) -> Option<Self> {
+        let (header, rest) = packet.split_first_chunk::<HEADER>()?;
+        let &[_, _, flags, _, 0, 1, 0, 0, 0, 0, 0, additionals] = header else {
+            return None;
+        };
+        let mut end = 0;
+        while let length @ 1.. = *rest.get(end).filter(|it| **it <= LONGEST_LABEL)? {
+            end += 1 + usize::from(length);
+        }
+        let (name, rest) = rest.split_at(end + 1);
+        let (&rtype, rest) = rest.split_first_chunk()?;
+        let opt = match (additionals, rest.strip_prefix(&CLASS_IN)?) {
+            (0, []) => None,
+            (1, record) => Some(Opt::read(record)?),
+            _ => return None,
+        };
+        (flags & NOT_A_QUERY == 0).then_some(Self {
+            header,
+            name,
+            rtype,
+            opt,
+        })
+    }
+
+    /// Appends the same question as a query without options, in lower case.
+    pub(crate) fn write_bare(&self, out: &mut Vec<u8>) {
+        out.extend([0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0]);
+        // The length of a label is less than any letter.
+        out.extend(self.name.iter().map(u8::to_ascii_lowercase));
+        out.extend(self.rtype);
+        out.extend(CLASS_IN);
+    }
+
+    /// The address that decides on the client's line.
+    pub(crate) fn client(&self, source: IpAddr) -> IpAddr {
+        let subnet = self.opt.as_ref().and_then(|opt| opt.subnet);
+        subnet.map_or(source.to_canonical(), |(_, network)| network.addr())
+    }
+
+    /// The longest response that both the client and the server allow.
+    pub(crate) fn longest(&self, of_server: u16) -> usize {
+        let of_client = self.opt.as_ref().map_or(SMALLEST, |opt| opt.payload);
+        of_client.min(of_server).max(SMALLEST).into()
+    }
+
+    /// Makes the response to the bare query the response to this one. Owner names point to the question, so they
+    /// get its spelling.
+    pub(crate) fn adapt(&self, response: &mut Vec<u8>, scope: u8) -> Option<()> {
+        let (header, rest) = response.split_first_chunk_mut::<HEADER>()?;
+        header[..2].copy_from_slice(&self.header[..2]);
+        header[2] |= self.header[2] & RECURSION_DESIRED;
+        rest.get_mut(..self.name.len())?.copy_from_slice(self.name);
+        let Some(opt) = &self.opt else {
+            return Some(());
+        };
+        header[HEADER - 1] = header[HEADER - 1].checked_add(1)?;
+        response.extend(OPT);
+        response.extend(OFFERED.to_be_bytes());
+        response.extend([0, 0, opt.flags & DNSSEC_OK, 0]);
+        match opt.subnet {
+            None => response.extend([0, 0]),
+            Some((data, _)) => {
+                let length = u8::try_from(data.len()).ok()?;
+                response.extend([[0, length + 4], SUBNET, [0, length]].as_flattened());
+                response.extend(data[..3].iter().chain([&scope]).chain(&data[4..]));
+            }
+        }
+        Some(())
+    }
+}
+
+impl<'a> Opt<'a> {
+    fn read(record: &'a [u8]) -> Option<Self> {
+        let (&payload, rest) = record.strip_prefix(&OPT)?.split_first_chunk()?;
+        let (&[0, 0, flags, _], rest) = rest.split_first_chunk()? else {
+            return None;
+        };
+        let (mut options, []) = counted(rest)? else {
+            return None;
+        };
+        let mut subnet = None;
+        while !options.is_empty() {
+            let (&code, rest) = options.split_first_chunk()?;
+            let (data, rest) = counted(rest)?;
+            match code {
+                SUBNET if subnet.is_none() => subnet = Some((data, network(data)?)),
+                COOKIE => {}
+                _ => return None,
+            }
+            options = rest;
+        }
+        let payload = u16::from_be_bytes(payload);
+        Some(Self {
+            payload,
+            flags,
+            subnet,
+        })
+    }
+}
+
+/// The bytes that have their length before them, and the rest.
+fn counted(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (&length, rest) = bytes.split_first_chunk()?;
+    rest.split_at_checked(u16::from_be_bytes(length).into())
+}
+
+/// The network of a client subnet (RFC 7871 §6).
+fn network(data: &[u8]) -> Option<IpNet> {
+    let (&[0, family, prefix @ 1..=128, 0], given) = data.split_first_chunk()? else {
+        return None;
+    };
+    let mut octets = [0; 16];
+    octets.get_mut(..given.len())?.copy_from_slice(given);
+    let address = match family {
+        1 => Ipv4Addr::from(*octets.first_chunk::<4>()?).into(),
+        2 => IpAddr::from(octets),
+        _ => return None,
+    };
+    let network = IpNet::new(address, prefix).ok()?;
+    let is_exact = given.len() == usize::from(prefix.div_ceil(8)) && network.trunc() == network;
+    (is_exact && address.to_canonical() == address).then_some(network)
+}
