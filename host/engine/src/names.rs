@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::Ipv6Addr;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -20,7 +21,7 @@ macro_rules! text_type {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
         #[serde(into = "String", try_from = "String")]
-        pub struct $name(String);
+        pub struct $name(Arc<str>);
 
         impl $name {
             /// The text.
@@ -33,7 +34,7 @@ macro_rules! text_type {
             type Err = BadName;
 
             fn from_str(text: &str) -> Result<Self, BadName> {
-                $check(text).map(Self)
+                $check(text).map(|text| Self(text.into()))
             }
         }
 
@@ -47,7 +48,7 @@ macro_rules! text_type {
 
         impl From<$name> for String {
             fn from(name: $name) -> String {
-                name.0
+                name.as_str().to_owned()
             }
         }
 
@@ -89,7 +90,7 @@ impl NodeId {
         const CHARACTERS: &[u8] = b"0123456789abcdef";
         let id = (0..ID_LENGTH)
             .map(|_| char::from(CHARACTERS[usize::from(rand::random::<u8>()) % CHARACTERS.len()]));
-        Self(id.collect())
+        Self(id.collect::<String>().into())
     }
 }
 

@@ -19,10 +19,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::documents::Stored;
-use portolan_consensus::{Consistency, Worker};
+use portolan_consensus::{Consistency, Revision, Space, Worker};
 use portolan_engine::{NodeError, NodeId};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::data::note_versions;
@@ -36,10 +36,14 @@ use crate::model::{Cluster, Node};
 use crate::names::Place;
 use crate::shards::Shards;
 
-/// How often the leader looks for new clusters in the store.
+/// The leader looks for new clusters when the store has changed, and at most this often.
 const LOOK_FOR_CLUSTERS: Duration = Duration::from_millis(500);
 /// How long running tasks may take to end when this member stops leading or shuts down.
 const WIND_UP: Duration = Duration::from_secs(3);
+/// The share of the interval after which a node that has missed a probe is probed again.
+const RECHECK: f64 = 0.7;
+/// Between two rounds of probes, however long they take.
+const LEAST_PAUSE: Duration = Duration::from_millis(1);
 
 impl Shards {
     /// Answers the questions of other members, and controls the clusters whenever this member leads, until
@@ -54,7 +58,12 @@ impl Shards {
     async fn control(self: Arc<Self>, term: CancellationToken, worker: Worker) {
         let mut watched: HashMap<Place, AbortHandle> = HashMap::new();
         let mut tasks = JoinSet::new();
+        let mut clusters = self
+            .member
+            .watch(Space::Shards, keys::CLUSTERS, Revision::LATEST);
         while !term.is_cancelled() {
+            // Removes the tasks of deleted clusters.
+            while tasks.try_join_next().is_some() {}
             match self.places().await {
                 Ok(places) => {
                     worker.succeeded();
@@ -69,9 +78,13 @@ impl Shards {
                 }
                 Err(error) => worker.failed(error),
             }
-            // Removes the tasks of deleted clusters.
-            while tasks.try_join_next().is_some() {}
             term.run_until_cancelled(sleep(LOOK_FOR_CLUSTERS)).await;
+            tokio::select! {
+                () = term.cancelled() => {}
+                () = clusters.changed() => {}
+                // Its cluster may still exist, or exist again.
+                Some(_) = tasks.join_next() => {}
+            }
         }
         let ended = async { while tasks.join_next().await.is_some() {} };
         if timeout(WIND_UP, ended).await.is_err() {
@@ -81,7 +94,6 @@ impl Shards {
 
     /// All clusters, as this member has them.
     pub(crate) async fn places(&self) -> Result<Vec<Place>, ShardsError> {
-        // This runs twice a second, so a local read is enough.
         let (names, _) = self
             .documents
             .names(keys::CLUSTERS, Consistency::Stale)
@@ -116,17 +128,24 @@ impl Shards {
         let (mut health, mut mending) = (Health::default(), Mending::default());
         let mut keeping = self.recall(place, &mut health).await;
         let mut interval = self.options.probe_interval();
+        let key = keys::cluster(&place.0, &place.1);
+        let mut known = None;
         while !term.is_cancelled() {
-            match self.here(place).await {
+            let began = Instant::now();
+            match self
+                .documents
+                .load_or_copy::<Cluster>(&key, known.as_ref(), Consistency::Stale)
+                .await
+            {
                 Ok(Some(stored)) => {
                     interval = self
                         .options
                         .with(&stored.document.settings)
                         .probe_interval();
-                    let cluster = stored.document.clone();
+                    let cluster = &known.insert(stored.clone()).document;
                     let tended = self.tend(place, stored, &mut health, &mut mending).await;
                     worker.report(&tended);
-                    self.store_sequences(place, &cluster, &health, &mut keeping)
+                    self.store_sequences(place, cluster, &health, &mut keeping)
                         .await;
                 }
                 Ok(None) => return,
@@ -134,7 +153,11 @@ impl Shards {
             }
             // Spreads the probes of different clusters over time.
             let jitter = interval.mul_f64(rand::random_range(-0.1..0.1_f64).abs());
-            term.run_until_cancelled(sleep(interval - jitter)).await;
+            let share = if health.suspects_any() { RECHECK } else { 1.0 };
+            // The wait for a node that hangs is a part of the interval.
+            let due = began + (interval - jitter).mul_f64(share);
+            term.run_until_cancelled(sleep_until(due.max(Instant::now() + LEAST_PAUSE)))
+                .await;
         }
     }
 
@@ -142,6 +165,29 @@ impl Shards {
     pub(crate) async fn here(&self, place: &Place) -> Result<Option<Stored<Cluster>>, ShardsError> {
         let key = keys::cluster(&place.0, &place.1);
         Ok(self.documents.load(&key, Consistency::Stale).await?)
+    }
+
+    /// Pauses, again and again, until a cluster has work for a worker. It is decoded only when it has changed.
+    async fn until_needed(
+        &self,
+        place: &Place,
+        pause: Duration,
+        worker: &Worker,
+        has_work: fn(&Cluster) -> bool,
+    ) {
+        let key = keys::cluster(&place.0, &place.1);
+        let mut idle_at = None;
+        loop {
+            sleep(pause).await;
+            if self.member.peek(Space::Shards, &key).map(|it| it.modified) == idle_at {
+                continue;
+            }
+            match self.here(place).await {
+                Ok(Some(stored)) if !has_work(&stored.document) => idle_at = Some(stored.modified),
+                _ => return,
+            }
+            worker.succeeded();
+        }
     }
 
     /// Probes the nodes, and brings the store and the nodes up to date. What cannot be stored does not keep
@@ -153,9 +199,14 @@ impl Shards {
         health: &mut Health,
         mending: &mut Mending,
     ) -> Result<(), ShardsError> {
+        let mut ballots = self.ask_early(place, &stored.document, health);
         let seen = self.probe_all(&stored.document).await;
         let probed = stored;
-        let Some(mut stored) = self.here(place).await? else {
+        let key = keys::cluster(&place.0, &place.1);
+        let stored = self
+            .documents
+            .load_or_copy(&key, Some(&probed), Consistency::Stale);
+        let Some(mut stored) = stored.await? else {
             return Ok(());
         };
         let ids = |cluster: &Cluster| -> Vec<NodeId> {
@@ -174,7 +225,9 @@ impl Shards {
         let followed = self.follow_nodes(place, &mut stored, &seen).await;
         let noted = self.note_data(place, &mut stored, &seen, health).await;
         let mut result = followed.and(noted);
-        let stored = self.replace_masters(place, stored, &seen, health).await;
+        let stored = self
+            .replace_masters(place, stored, &seen, health, &mut ballots)
+            .await;
         if is_settled || stored.modified != current {
             let healed = self.heal(place, &stored, &seen, health, mending).await;
             result = result.and(healed);

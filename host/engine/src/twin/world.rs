@@ -1,6 +1,6 @@
 //! All nodes, and the data that flows between them.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
@@ -21,6 +21,8 @@ const PORT: u16 = 6_666;
 
 pub(super) struct World {
     pub(super) nodes: HashMap<NodeAddr, Node>,
+    /// For each node, all that have ever followed it.
+    followers: HashMap<NodeAddr, HashSet<NodeAddr>>,
     pub(super) pace: usize,
     /// Numbers the nodes and their histories.
     numbers: u64,
@@ -31,6 +33,7 @@ impl Default for World {
     fn default() -> Self {
         Self {
             nodes: HashMap::new(),
+            followers: HashMap::new(),
             pace: PACE,
             numbers: 0,
             recent: VecDeque::new(),
@@ -83,8 +86,8 @@ impl World {
     /// Gives all replicas of a node the writes that are due from it.
     pub(super) fn deliver_from(&mut self, addr: &NodeAddr) {
         let follows = |node: &Node| node.run.link.as_ref().is_some_and(|l| l.master == *addr);
-        let followers = self.nodes.iter().filter(|(_, node)| follows(node));
-        let followers: Vec<NodeAddr> = followers.map(|(addr, _)| addr.clone()).collect();
+        let mut followers = self.followers.get(addr).cloned().unwrap_or_default();
+        followers.retain(|it| self.nodes.get(it).is_some_and(follows));
         for follower in followers {
             self.catch_up(&follower);
         }
@@ -111,6 +114,12 @@ impl World {
             let history = self.number();
             if let Some(node) = self.nodes.get_mut(addr) {
                 node.take_over(id, topology, history);
+                if let Some(link) = &node.run.link {
+                    self.followers
+                        .entry(link.master.clone())
+                        .or_default()
+                        .insert(addr.clone());
+                }
             }
         }
         match lost {

@@ -7,6 +7,7 @@ use portolan_engine::{EngineKind, NodeId, Probe, Role, Standing};
 use tokio::time::timeout;
 
 use super::health::{Health, Seen};
+use super::votes::Ballots;
 use crate::error::ShardsError;
 use crate::events::EventKind;
 use crate::model::{Cluster, Node};
@@ -27,6 +28,7 @@ impl Shards {
         mut stored: Stored<Cluster>,
         seen: &[Seen],
         health: &mut Health,
+        ballots: &mut Ballots,
     ) -> Stored<Cluster> {
         for index in 0..stored.document.shards.len() {
             let Some(master) = stored.document.shards[index].master().cloned() else {
@@ -36,7 +38,7 @@ impl Shards {
                 continue;
             }
             match self
-                .replace_master(place, &stored, index, &master, seen, health)
+                .replace_master(place, &stored, (index, &master), seen, health, ballots)
                 .await
             {
                 Ok(after) => stored = after,
@@ -56,10 +58,10 @@ impl Shards {
         &self,
         place: &Place,
         stored: &Stored<Cluster>,
-        index: usize,
-        master: &Node,
+        (index, master): (usize, &Node),
         seen: &[Seen],
         health: &Health,
+        ballots: &mut Ballots,
     ) -> Result<Stored<Cluster>, Refusal> {
         let cluster = &stored.document;
         let (all, down) = (cluster.nodes().count(), health.down());
@@ -101,7 +103,10 @@ impl Shards {
                 replica.addr
             )));
         }
-        let votes = self.votes(place, &master.id).await;
+        let votes = match ballots.count(&master.id).await {
+            Some(votes) => votes,
+            None => self.votes(place, &master.id).await,
+        };
         if !votes.is_majority() {
             return Err(Refusal(format!(
                 "only {} of {} voters cannot reach it",

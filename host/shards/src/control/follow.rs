@@ -2,7 +2,7 @@
 //! change would lose the writes made since. It does so whatever the options say, and without a vote of the
 //! other members: the change has already happened.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use portolan_consensus::documents::Stored;
 use portolan_engine::{NodeId, Peer, Role, SlotSet, Standing};
@@ -43,7 +43,7 @@ impl Shards {
     /// The claims of all masters, in those shards in which a replica reports to be a master.
     async fn claims(&self, cluster: &Cluster, seen: &[Seen]) -> Claims {
         let mut claims = Claims::new();
-        for index in 0..cluster.shards.len() {
+        for index in contested(cluster, seen) {
             let masters = masters(cluster, index, seen);
             if masters.iter().all(|node| node.role == Role::Master) {
                 continue;
@@ -57,6 +57,14 @@ impl Shards {
         }
         claims
     }
+}
+
+/// The shards in which a replica reports to be a master.
+fn contested(cluster: &Cluster, seen: &[Seen]) -> BTreeSet<usize> {
+    let nodes = cluster.nodes().zip(seen).filter(|((_, node), seen)| {
+        node.role != Role::Master && seen.as_ref().is_ok_and(|it| it.role == Role::Master)
+    });
+    nodes.map(|((index, _), _)| index).collect()
 }
 
 fn own_claim(id: &NodeId, peers: &[Peer]) -> Option<Claim> {
@@ -112,7 +120,11 @@ fn master_by_nodes<'a>(
 fn followed(cluster: &Cluster, seen: &[Seen], claims: &Claims) -> Option<(Cluster, Vec<NewEvent>)> {
     let mut after = cluster.clone();
     let (mut events, mut is_changed) = (vec![], false);
+    let contested = contested(cluster, seen);
     for (index, shard) in cluster.shards.iter().enumerate() {
+        if !shard.is_switching && !contested.contains(&index) {
+            continue;
+        }
         let Some(master) = master_by_nodes(cluster, index, seen, claims) else {
             continue;
         };

@@ -120,7 +120,8 @@ impl Shards {
             let different = [(EventKind::TopologyPushed, text)];
             return self.amend(place, stored, again, &different).await.map(drop);
         }
-        let compare = health.rounds.is_multiple_of(COMPARE_EVERY);
+        // Not in the same round for all clusters.
+        let compare = (health.rounds + stored.created.0).is_multiple_of(COMPARE_EVERY);
         let needy: Vec<_> = cluster
             .nodes()
             .zip(seen)
@@ -243,11 +244,11 @@ fn need(cluster: &Cluster, node: &Node, seen: &Seen, compare: bool, was_told: bo
 /// Whether two topologies of the same version differ, in whatever order their nodes are. If the version
 /// differs, the node got another topology meanwhile, and the next probe shows it.
 fn differs(theirs: &Topology, ours: &Topology) -> bool {
-    let sorted = |topology: &Topology| -> Vec<Member> {
-        let mut members = topology.members.clone();
-        members.sort_by(|a, b| a.id.cmp(&b.id));
+    fn sorted(topology: &Topology) -> Vec<&Member> {
+        let mut members = Vec::from_iter(&topology.members);
+        members.sort_unstable_by_key(|member| &member.id);
         members
-    };
+    }
     theirs.version == ours.version && sorted(theirs) != sorted(ours)
 }
 

@@ -87,6 +87,13 @@ impl Health {
         self.nodes.get(id).is_some_and(|node| node.is_down)
     }
 
+    /// Whether a node has missed a probe, and does not count as down yet.
+    pub(super) fn suspects_any(&self) -> bool {
+        self.nodes
+            .values()
+            .any(|node| node.misses > 0 && !node.is_down)
+    }
+
     /// The number of rounds in which a node has not answered.
     pub(super) fn silent_for(&self, id: &NodeId) -> u32 {
         self.nodes.get(id).map_or(0, |node| node.misses)

@@ -28,12 +28,10 @@ impl Shards {
     /// Finds masters that are gone although a server answers at their address. `seen` is in the order of
     /// [`Cluster::nodes`].
     pub(super) async fn unmask(&self, cluster: &Cluster, seen: &mut [Seen]) {
-        for index in 0..cluster.shards.len() {
-            let mut nodes = cluster.nodes();
-            let is_master = |(at, node): (usize, &Node)| at == index && node.role == Role::Master;
-            let Some(place) = nodes.position(is_master) else {
+        for (place, (index, node)) in cluster.nodes().enumerate() {
+            if node.role != Role::Master {
                 continue;
-            };
+            }
             if came_back_empty(cluster, index, &seen[place], seen) {
                 seen[place] = Err(NodeError::Stranger(
                     "it came back without its data, which its replicas have".into(),

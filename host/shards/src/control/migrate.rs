@@ -74,7 +74,11 @@ impl Shards {
         self.meter.queue(place, &queue.document);
         let jobs = queue.document.jobs.iter().map(|job| job.state);
         let under_way = jobs.clone().filter(|state| state.is_under_way()).count();
-        worker.progress(under_way, jobs.filter(|state| !state.is_over()).count());
+        let open = jobs.filter(|state| !state.is_over()).count();
+        worker.progress(under_way, open);
+        if open == 0 {
+            return Ok(false);
+        }
         let Some(cluster) = self.here(place).await? else {
             return Ok(false);
         };

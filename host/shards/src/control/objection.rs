@@ -45,10 +45,14 @@ impl Shards {
     ) -> Option<String> {
         let mut nodes = cluster.nodes().zip(seen);
         let (_, here) = nodes.find(|((_, node), _)| node.id == master.id)?;
-        let is_certain =
-            matches!(here, Err(NodeError::Stranger(_))) || has_ended(&master.addr).await;
         for (replica, _) in replicas(cluster, index, seen) {
             let peers = self.peers(cluster, replica).await;
+            // Before the dial, which takes long if the master's host is gone.
+            if peers.is_empty() {
+                continue;
+            }
+            let is_certain =
+                matches!(here, Err(NodeError::Stranger(_))) || has_ended(&master.addr).await;
             if let Some(text) = objection(cluster, index, master, is_certain, &peers) {
                 return Some(format!("{text}, as {} sees it", replica.addr));
             }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use portolan_consensus::{Worker, now_ms};
 use portolan_sandbox::migration::{Budget, Trigger};
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::automatic::Automatic;
@@ -29,7 +28,8 @@ impl Shards {
                 result = self.record(place, &[(EventKind::PlanFailed, text)]).await;
             }
             worker.report(&result);
-            ended.run_until_cancelled(sleep(LOOK)).await;
+            let needed = self.until_needed(place, LOOK, &worker, |it| it.automatic.is_some());
+            ended.run_until_cancelled(needed).await;
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use portolan_consensus::documents::Stored;
 use portolan_consensus::{Consistency, Worker};
 use portolan_engine::NodeError;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::error::ShardsError;
@@ -31,7 +31,8 @@ impl Shards {
     ) {
         while !ended.is_cancelled() {
             worker.report(&self.try_detach_all(place).await);
-            ended.run_until_cancelled(sleep(TRY_AGAIN)).await;
+            let needed = self.until_needed(place, TRY_AGAIN, &worker, |it| !it.leaving.is_empty());
+            ended.run_until_cancelled(needed).await;
         }
     }
 

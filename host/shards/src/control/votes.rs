@@ -1,19 +1,26 @@
 //! Asks the voters whether they reach a node: that the leader cannot reach a master is not enough to replace
 //! it.
 
+use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_engine::NodeId;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
-use crate::model::Node;
+use super::health::Health;
+use crate::model::{Cluster, Node, Shard};
 use crate::names::{Name, Place};
 use crate::shards::Shards;
 
 const TOPIC: &str = "shards/reach";
 /// Time for the round trip to a voter in another city, in addition to the probe itself.
 const WAY: Duration = Duration::from_millis(1_000);
+/// Votes that have waited for longer are asked for again: the node may be back.
+const FRESH: Duration = Duration::from_millis(100);
 
 #[derive(Serialize, Deserialize)]
 struct Question {
@@ -43,10 +50,43 @@ impl Votes {
     }
 }
 
+/// The votes that are under way, by master, each with the time of its end.
+pub(super) struct Ballots(HashMap<NodeId, AbortOnDropHandle<(Votes, Instant)>>);
+
+impl Ballots {
+    /// The votes against a master, if they are a majority and fresh.
+    pub(super) async fn count(&mut self, master: &NodeId) -> Option<Votes> {
+        let (votes, ended) = self.0.remove(master)?.await.ok()?;
+        (votes.is_majority() && ended.elapsed() <= FRESH).then_some(votes)
+    }
+}
+
 impl Shards {
+    /// Asks about the masters that are down if they miss one more probe. So the voters wait for one that hangs
+    /// together with the leader, and not after it.
+    pub(super) fn ask_early(
+        self: &Arc<Self>,
+        place: &Place,
+        cluster: &Cluster,
+        health: &Health,
+    ) -> Ballots {
+        let all_but_one = self.options.with(&cluster.settings).failover_after.max(2) - 1;
+        let masters = cluster.shards.iter().filter_map(Shard::master);
+        let suspects = masters.filter(|master| health.silent_for(&master.id) == all_but_one);
+        let ballots = suspects.map(|master| {
+            let (shards, place, id) = (Arc::clone(self), place.clone(), master.id.clone());
+            let ballot = async move { (shards.votes(&place, &id).await, Instant::now()) };
+            (
+                master.id.clone(),
+                AbortOnDropHandle::new(tokio::spawn(ballot)),
+            )
+        });
+        Ballots(ballots.collect())
+    }
+
     /// Makes this member answer when others ask whether it reaches a node.
-    pub(super) fn answer_votes(self: &std::sync::Arc<Self>) {
-        let shards = std::sync::Arc::downgrade(self);
+    pub(super) fn answer_votes(self: &Arc<Self>) {
+        let shards = Arc::downgrade(self);
         self.member.on_ask(TOPIC, move |question| {
             let shards = shards.clone();
             async move {
@@ -111,5 +151,17 @@ mod tests {
         assert!(!majority(1, 2) && majority(2, 2));
         assert!(!majority(1, 3) && majority(2, 3));
         assert!(!majority(2, 4) && majority(3, 4));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn early_votes_count_only_as_a_fresh_majority() {
+        let master = NodeId::random();
+        for (down, age, counts) in [(2, FRESH, true), (1, FRESH, false), (2, 2 * FRESH, false)] {
+            let ended = std::future::ready((Votes { down, voters: 3 }, Instant::now()));
+            let ballot = AbortOnDropHandle::new(tokio::spawn(ended));
+            tokio::time::advance(age).await;
+            let mut ballots = Ballots([(master.clone(), ballot)].into());
+            assert_eq!(ballots.count(&master).await.is_some(), counts);
+        }
     }
 }
