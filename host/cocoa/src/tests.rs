@@ -92,7 +92,7 @@ impl Rig {
         let ports = Ports {
             providers: Arc::new(Twins(Twin::new(&zone()))),
             clusters: Arc::new(NoClusters),
-            prober: Prober::new(ProbeOptions::default()).unwrap(),
+            prober: Box::new(Prober::new(ProbeOptions::default()).unwrap()),
             detector: Detector::new(DetectOptions::default()).unwrap(),
             sender: Sender::new(SendOptions::default()).unwrap(),
             data: data.path().to_owned(),

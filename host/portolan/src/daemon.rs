@@ -247,7 +247,7 @@ async fn start(
     let ports = Ports {
         providers: Arc::new(providers),
         clusters: Arc::new(ClusterNodes(Arc::clone(&shards))),
-        prober: Prober::new(config.checks)?,
+        prober: Box::new(Prober::new(config.checks)?),
         detector: Detector::new(config.addresses)?,
         sender: Sender::new(config.notify)?,
         data: own_data,

@@ -11,7 +11,9 @@ use rand::Rng;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
 
+use crate::documents::Binding;
 use crate::options::SteeringOptions;
+use crate::store::Stored;
 
 /// The longest wait that a provider can ask for. A wrong header must not block a binding for days.
 const LONGEST_WAIT: Duration = Duration::from_secs(3_600);
@@ -37,6 +39,8 @@ pub(crate) struct Postponed {
 
 /// The queue of one binding for calls of its provider.
 pub(crate) struct BindingQueue {
+    /// The binding, as it was last decoded.
+    pub(crate) binding: Mutex<Option<Arc<Stored<Binding>>>>,
     slots: Semaphore,
     /// The slots of plans, which only read. So a long round does not keep a plan waiting.
     looks: Semaphore,
@@ -61,6 +65,7 @@ struct State {
 impl BindingQueue {
     pub(crate) fn new(options: &SteeringOptions) -> Self {
         Self {
+            binding: Mutex::default(),
             slots: Semaphore::new(options.zones_at_once.max(1)),
             looks: Semaphore::new(options.zones_at_once.max(1)),
             state: Mutex::new(State {

@@ -279,7 +279,7 @@ impl Steering {
                 txn = self.take_on(txn, name, zone, index).await?;
             }
         }
-        for zone in old.into_iter().filter(|zone| !binding.zones.contains(zone)) {
+        for zone in &old - &binding.zones.iter().collect() {
             txn = self.let_go(txn, name, zone, force).await?;
         }
         self.providers.adopt(&binding.plugin, name).await?;

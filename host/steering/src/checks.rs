@@ -6,7 +6,7 @@ use portolan_lines::targets::TargetId;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::observations::Observations;
+use crate::observations::{Hearing, Observations};
 use crate::steering::Steering;
 
 /// One health check.
@@ -43,11 +43,12 @@ enum CheckState {
 impl Steering {
     /// Asks all voters what they see. It needs no leader.
     pub async fn check_views(&self) -> Vec<CheckView> {
-        let observations = self.all_observations().await;
+        let mut hearing = Hearing::new();
+        self.hear_voters(&mut hearing).await;
         let mut views = Vec::new();
         for (id, (target, purposes)) in self.world().purposes() {
-            let votes = observations.iter();
-            let votes = votes.map(|(member, told)| vote(*member, told.as_ref(), &id));
+            let votes = hearing.iter();
+            let votes = votes.map(|(member, told)| vote(*member, told.sees(), &id));
             views.push(CheckView {
                 target: target.to_string(),
                 purposes,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use portolan_consensus::{Consistency, Event, Revision, Scan, Space, WatchError};
+use portolan_consensus::{Consistency, Event, Revision, Space, WatchError};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -32,18 +32,18 @@ impl Steering {
 
     /// Reads everything, and then applies change after change, until a watch falls too far behind.
     async fn load_world(&self) -> Result<(), SteeringError> {
-        let page = self
-            .member
-            .scan(Space::Steering, Scan::prefix(""), Consistency::Stale)
-            .await?;
+        let state = self.member.state(Consistency::Stale).await?;
         let mut world = World {
-            revision: page.revision,
+            revision: state.revision(),
             ..World::default()
         };
-        for (key, record) in &page.items {
-            world.take(key, Some(record));
+        for prefix in World::PREFIXES {
+            for (key, record) in state.range(Space::Steering, prefix, "") {
+                world.take(&key, Some(&record));
+            }
         }
-        let mut watch = self.member.watch(Space::Steering, "", page.revision);
+        drop(state);
+        let mut watch = self.member.watch(Space::Steering, "", world.revision);
         loop {
             self.world.send_replace(Arc::new(world.clone()));
             let mut next = Some(watch.next().await);

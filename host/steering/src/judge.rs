@@ -5,18 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::documents::{Stored, encode};
-use portolan_consensus::{MemberId, Revision, Space, Txn, Worker, now_ms};
+use portolan_consensus::{Revision, Space, Txn, Worker, now_ms};
 use portolan_dns::{LineCode, SiteCode};
 use portolan_health::{TargetState, Verdict, Votes};
 use portolan_lines::targets::{Target, TargetId};
 use portolan_lines::{Move, Owners, Service, SiteState, Target as ServiceTarget, assign, moves};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::SteeringError;
 use crate::events::EventKind;
 use crate::keys;
-use crate::observations::{Observations, TargetObservation};
+use crate::observations::{Heard, Hearing, Observations, TargetObservation};
 use crate::steering::Steering;
 use crate::store::revision_of;
 use crate::world::{Outlook, World};
@@ -28,6 +28,9 @@ const BATCH: usize = 500;
 #[derive(Default)]
 struct Docket {
     world: World,
+    hearing: Hearing,
+    /// Whether the votes in `hearing` change no verdict of `world`.
+    is_settled: bool,
     targets: BTreeMap<TargetId, (Target, Vec<String>)>,
     /// When the next site gets its lines back if nothing changes until then.
     again_ms: u64,
@@ -47,18 +50,26 @@ impl Steering {
     /// Decides again and again, as long as this member leads.
     pub(crate) async fn judge(self: Arc<Self>, term: CancellationToken, worker: Worker) {
         let pause = Duration::from_millis(self.options.judge_interval_ms);
+        let least = self.options.least_judge_interval();
+        let mut worlds = self.world.subscribe();
         let mut docket = Docket::default();
         let judging = async {
             loop {
                 worker.report(&self.judge_once(&mut docket).await);
-                sleep(pause).await;
+                sleep(least).await;
+                if docket.is_settled && docket.targets.is_empty() {
+                    // Nothing is checked, so only the store can bring work. The sender is in `self`.
+                    let _ = worlds.changed().await;
+                }
+                let _ = timeout(pause - least, self.called.notified()).await;
             }
         };
         term.run_until_cancelled(judging).await;
     }
 
     async fn judge_once(&self, docket: &mut Docket) -> Result<(), SteeringError> {
-        let observations = self.all_observations().await;
+        let was_settled = std::mem::take(&mut docket.is_settled);
+        let has_news = self.hear_voters(&mut docket.hearing).await;
         let mut world = self.world();
         if !world.checks_like(&docket.world) {
             docket.targets = world.purposes();
@@ -69,24 +80,30 @@ impl Steering {
                 message: format!("{reason}; until this is repaired, no line moves"),
             });
         }
-        let verdicts = judged(&world, &docket.targets, &observations);
-        if let Some(revision) = self.write(verdicts).await? {
-            world = self.world_at(revision).await;
+        if has_news || !was_settled || !world.decides_like(&docket.world) {
+            let verdicts = judged(&world, &docket.targets, &docket.hearing);
+            if let Some(revision) = self.write(verdicts).await? {
+                let before = std::mem::replace(&mut world, self.world_at(revision).await);
+                if !world.checks_like(&before) {
+                    docket.targets = world.purposes();
+                }
+            }
         }
         if world.decides_like(&docket.world) && now_ms() < docket.again_ms {
+            docket.is_settled = true;
             return Ok(());
         }
-        let (owners, again_ms) = assigned(&world);
-        self.write(owners).await?;
-        docket.again_ms = again_ms;
+        let addresses = world.addresses();
+        let outlook = Outlook::new(&world, &addresses, now_ms());
+        self.write(assigned(&outlook)).await?;
+        docket.again_ms = again_ms(&world, &docket.targets, outlook.now_ms);
         docket.world = (*world).clone();
-        self.measure(&world);
+        self.measure(&outlook);
         Ok(())
     }
 
-    fn measure(&self, world: &World) {
-        let addresses = world.addresses();
-        let outlook = Outlook::new(world, &addresses, now_ms());
+    fn measure(&self, outlook: &Outlook<'_>) {
+        let world = outlook.world;
         let sites = world.sites.values().map(|stored| &stored.document);
         let states: Vec<SiteState> = sites
             .map(|site| SiteState::of(site.intent, outlook.site(site)))
@@ -129,7 +146,7 @@ impl Steering {
 fn judged(
     world: &World,
     targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
-    observations: &BTreeMap<MemberId, Option<Observations>>,
+    observations: &Hearing,
 ) -> Writes {
     let mut writes = Writes::default();
     let at_ms = now_ms();
@@ -138,7 +155,7 @@ fn judged(
         // A voter that answers but does not mention the target has not probed it yet.
         let state =
             |told: &Observations| told.get(id).map_or(TargetState::Unknown, |seen| seen.state);
-        let votes = Votes::count(observations.values().map(|told| told.as_ref().map(state)));
+        let votes = Votes::count(observations.values().map(|told| told.sees().map(state)));
         let before = stored.map(|stored| &stored.document);
         let Some(after) = next_verdict(before, at_ms, &votes) else {
             continue;
@@ -180,7 +197,7 @@ fn told(
     purposes: &[String],
     votes: &Votes,
     id: &TargetId,
-    observations: &BTreeMap<MemberId, Option<Observations>>,
+    observations: &Hearing,
 ) -> Option<(EventKind, String)> {
     let what = purposes.join(", ");
     match (before, after.up) {
@@ -193,7 +210,7 @@ fn told(
             let down = |seen: &&TargetObservation| seen.state == TargetState::Down;
             let told = observations
                 .values()
-                .flatten()
+                .filter_map(Heard::sees)
                 .filter_map(|told| told.get(id));
             let reason = told.filter(down).map(|seen| seen.reason.as_str()).next();
             let reason = reason.unwrap_or("no answer");
@@ -203,11 +220,9 @@ fn told(
     }
 }
 
-/// The owners that change, and the time at which to decide again even if nothing changes until then.
-fn assigned(world: &World) -> (Writes, u64) {
-    let mut writes = Writes::default();
-    let addresses = world.addresses();
-    let outlook = Outlook::new(world, &addresses, now_ms());
+/// The owners that change.
+fn assigned(outlook: &Outlook<'_>) -> Writes {
+    let (world, mut writes) = (outlook.world, Writes::default());
     let sites = world.all_sites();
     let nobody = Owners::default();
     let mut moved = Vec::new();
@@ -218,7 +233,7 @@ fn assigned(world: &World) -> (Writes, u64) {
         }
         let stored: Option<&Stored<Owners>> = world.owners.get(name);
         let before = stored.map_or(&nobody, |stored| &stored.document);
-        let after = assign(service, &sites, &outlook, before, outlook.now_ms);
+        let after = assign(service, &sites, outlook, before, outlook.now_ms);
         if after == *before {
             continue;
         }
@@ -230,18 +245,19 @@ fn assigned(world: &World) -> (Writes, u64) {
     writes.events = tell(&moved);
     let handed_over = moved.into_iter().filter(|(_, it)| !it.from.is_empty());
     writes.moved_to = handed_over.flat_map(|(_, moved)| moved.to).collect();
-    (writes, again_ms(world, outlook.now_ms))
+    writes
 }
 
 /// The earliest time after `now_ms` at which a target has been up for long enough.
-fn again_ms(world: &World, now_ms: u64) -> u64 {
-    let returns = world
-        .purposes()
-        .into_iter()
-        .filter_map(|(id, (target, _))| {
-            let verdict = world.verdict(&id)?;
-            verdict.returns_at_ms(&target.pace())
-        });
+fn again_ms(
+    world: &World,
+    targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
+    now_ms: u64,
+) -> u64 {
+    let returns = targets.iter().filter_map(|(id, (target, _))| {
+        let verdict = world.verdict(id)?;
+        verdict.returns_at_ms(&target.pace())
+    });
     returns
         .filter(|at_ms| *at_ms > now_ms)
         .min()

@@ -22,7 +22,7 @@
 //!
 //! What every member does:
 //!
-//! * `observe` → `observations`: probes what is checked, and tells the leader the results (`ask_members`).
+//! * `observe`, `probes` → `observations`: probes what is checked, and tells the leader the results (`ask_members`).
 //! * `addresses` → `presence`: detects the addresses of its own site.
 //! * `survive`: keeps lines served while the group has no quorum.
 //!
@@ -64,6 +64,7 @@ mod pieces;
 mod plan_view;
 mod plugin_providers;
 mod presence;
+mod probes;
 mod provider_calls;
 mod round;
 mod scope;
@@ -94,6 +95,7 @@ pub use options::SteeringOptions;
 pub use overview::Overview;
 pub use plan_view::{ActionView, PlanView, RefusalView};
 pub use plugin_providers::{PluginProviders, connect_to};
+pub use probes::Probes;
 pub use services::{OwnerView, ServiceSpec, ServiceView};
 pub use site_looks::SiteLook;
 pub use sites::{SiteOrder, SiteSpec, SiteView};

@@ -1,11 +1,13 @@
-//! The state of all targets, as members see them.
+//! The state of all targets, as members see them. The leader asks each voter only for what has changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use parking_lot::Mutex;
+use portolan_consensus::MemberId;
 use portolan_health::TargetState;
 use portolan_lines::targets::TargetId;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 
 /// The state of one target, as one member sees it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -25,24 +27,206 @@ pub(crate) struct TargetObservation {
 /// All that one member sees.
 pub(crate) type Observations = BTreeMap<TargetId, TargetObservation>;
 
+/// A point in the history of one member's observations.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Cursor {
+    /// Random. It changes when the member starts, and when it forgets a target.
+    epoch: u64,
+    changes: u64,
+}
+
+/// A member's answer.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Report {
+    /// What has changed since the cursor of the question. If that is of another epoch, everything.
+    Changes {
+        cursor: Cursor,
+        changed: Observations,
+    },
+    /// Everything, between members of which one knows no cursors.
+    All(Observations),
+}
+
 /// All that this member sees.
-#[derive(Default)]
-pub(crate) struct OwnObservations(Mutex<Observations>);
+pub(crate) struct OwnObservations {
+    log: Mutex<Log>,
+    /// Notified when a target has another state.
+    pub(crate) turned: Notify,
+}
+
+struct Log {
+    cursor: Cursor,
+    /// Each with the number of the last change of its state or its reason.
+    targets: HashMap<TargetId, (u64, TargetObservation)>,
+}
+
+impl Default for OwnObservations {
+    fn default() -> Self {
+        let cursor = Cursor {
+            epoch: rand::random(),
+            changes: 0,
+        };
+        Self {
+            log: Mutex::new(Log {
+                cursor,
+                targets: HashMap::new(),
+            }),
+            turned: Notify::new(),
+        }
+    }
+}
 
 impl OwnObservations {
-    pub(crate) fn all(&self) -> Observations {
-        self.0.lock().clone()
+    /// The answer to [`Heard::question`].
+    pub(crate) fn report(&self, question: &[u8]) -> Report {
+        let log = self.log.lock();
+        let after = |known: u64| {
+            let changed = log
+                .targets
+                .iter()
+                .filter(|(_, (change, _))| *change > known);
+            changed
+                .map(|(id, (_, seen))| (id.clone(), seen.clone()))
+                .collect()
+        };
+        let cursor = log.cursor;
+        let changed = match serde_json::from_slice::<Option<Cursor>>(question) {
+            Ok(Some(known)) if known == cursor => Observations::new(),
+            Ok(Some(known)) if known.epoch == cursor.epoch => after(known.changes),
+            Ok(_) => after(0),
+            Err(_) => return Report::All(after(0)),
+        };
+        Report::Changes { cursor, changed }
     }
 
     pub(crate) fn of(&self, target: &TargetId) -> Option<TargetObservation> {
-        self.0.lock().get(target).cloned()
+        Some(self.log.lock().targets.get(target)?.1.clone())
     }
 
-    pub(crate) fn set(&self, target: &TargetId, observation: TargetObservation) {
-        self.0.lock().insert(target.clone(), observation);
+    pub(crate) fn set(&self, target: &TargetId, now: TargetObservation) {
+        let Log { cursor, targets } = &mut *self.log.lock();
+        match targets.get_mut(target) {
+            Some((_, known)) if known.state == now.state && known.reason == now.reason => {
+                *known = now
+            }
+            known => {
+                if known.is_none_or(|(_, known)| known.state != now.state) {
+                    self.turned.notify_one();
+                }
+                cursor.changes += 1;
+                targets.insert(target.clone(), (cursor.changes, now));
+            }
+        }
     }
 
     pub(crate) fn forget(&self, target: &TargetId) {
-        self.0.lock().remove(target);
+        let mut log = self.log.lock();
+        log.targets.remove(target);
+        log.cursor.epoch = rand::random();
+    }
+}
+
+/// What one voter has reported so far.
+#[derive(Default)]
+pub(crate) struct Heard {
+    cursor: Option<Cursor>,
+    observations: Observations,
+    has_answered: bool,
+}
+
+/// What all voters have reported.
+pub(crate) type Hearing = BTreeMap<MemberId, Heard>;
+
+impl Heard {
+    pub(crate) fn question(&self) -> Vec<u8> {
+        // Plain data, so serde_json cannot fail on it.
+        serde_json::to_vec(&self.cursor).unwrap_or_default()
+    }
+
+    /// Takes in an answer, or its absence. Returns whether a vote may have changed.
+    pub(crate) fn take(&mut self, report: Option<Report>) -> bool {
+        let before = (self.cursor, self.has_answered);
+        self.has_answered = report.is_some();
+        match report {
+            None => {}
+            Some(Report::All(all)) => {
+                (self.cursor, self.observations) = (None, all);
+                return true;
+            }
+            Some(Report::Changes { cursor, changed }) => {
+                if self
+                    .cursor
+                    .replace(cursor)
+                    .is_none_or(|known| known.epoch != cursor.epoch)
+                {
+                    self.observations.clear();
+                }
+                self.observations.extend(changed);
+            }
+        }
+        before != (self.cursor, self.has_answered)
+    }
+
+    /// What the voter sees. None if it did not answer the last question: its earlier answers are no votes.
+    pub(crate) fn sees(&self) -> Option<&Observations> {
+        self.has_answered.then_some(&self.observations)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use TargetState::{Down, Up};
+
+    use super::*;
+
+    fn see(own: &OwnObservations, target: &str, state: TargetState) {
+        let seen = TargetObservation {
+            state,
+            since_ms: 0,
+            last_up_ms: rand::random(),
+            reason: String::new(),
+        };
+        own.set(&TargetId(target.to_owned()), seen);
+    }
+
+    /// How many observations were sent, whether that is news, and all states that are known afterwards.
+    fn ask(own: &OwnObservations, heard: &mut Heard) -> (usize, bool, Vec<TargetState>) {
+        let text = serde_json::to_string(&own.report(&heard.question())).unwrap();
+        let is_news = heard.take(serde_json::from_str(&text).unwrap());
+        let states = heard.sees().unwrap().values().map(|seen| seen.state);
+        (text.matches("sight").count(), is_news, states.collect())
+    }
+
+    #[test]
+    fn only_changes_are_sent_and_none_is_missed() {
+        let (own, mut heard) = (OwnObservations::default(), Heard::default());
+        see(&own, "a", Up);
+        see(&own, "b", Up);
+        assert_eq!(ask(&own, &mut heard), (2, true, vec![Up, Up]));
+        see(&own, "a", Up);
+        assert_eq!(ask(&own, &mut heard), (0, false, vec![Up, Up]));
+        see(&own, "b", Down);
+        assert_eq!(ask(&own, &mut heard), (1, true, vec![Up, Down]));
+
+        assert!(heard.take(None) && heard.sees().is_none());
+        assert_eq!(ask(&own, &mut heard), (0, true, vec![Up, Down]));
+        own.forget(&TargetId("a".to_owned()));
+        assert_eq!(ask(&own, &mut heard), (1, true, vec![Down]));
+        let restarted = OwnObservations::default();
+        assert_eq!(ask(&restarted, &mut heard), (0, true, vec![]));
+    }
+
+    #[test]
+    fn members_without_cursors_ask_and_answer() {
+        let (own, mut heard) = (OwnObservations::default(), Heard::default());
+        see(&own, "a", Down);
+        let text = serde_json::to_string(&own.report(b"")).unwrap();
+        assert_eq!(
+            serde_json::from_str::<Observations>(&text).unwrap().len(),
+            1
+        );
+        assert!(heard.take(serde_json::from_str(&text).unwrap()));
+        assert_eq!(heard.sees().unwrap().len(), 1);
     }
 }

@@ -12,19 +12,24 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::observations::{Observations, TargetObservation};
+use crate::observations::{Heard, Hearing, TargetObservation};
 use crate::steering::Steering;
 use crate::world::World;
 
-/// The question for all that a member sees.
+/// The question for what a member sees.
 const OBSERVATIONS: &str = "steering/sights";
+/// The call to the leader to ask that now.
+const TURNED: &str = "steering/turned";
 /// The question that every live member answers.
 const HERE: &str = "steering/here";
 
 impl Steering {
     /// Registers this member's answers to the others.
     pub(crate) fn answer_questions(self: &Arc<Self>) {
-        self.on_ask(OBSERVATIONS, |steering, _| steering.observations.all());
+        self.on_ask(OBSERVATIONS, |steering, question| {
+            steering.observations.report(question)
+        });
+        self.on_ask(TURNED, |steering, _| steering.called.notify_one());
         self.member.on_ask(HERE, |_| async { b"here".to_vec() });
     }
 
@@ -112,15 +117,38 @@ impl Steering {
         }
     }
 
-    /// What every voter sees. None for a voter that does not answer.
-    pub(crate) async fn all_observations(&self) -> BTreeMap<MemberId, Option<Observations>> {
-        let asked = self.member.voters().into_iter().map(async |id| {
-            if id == self.member.id() {
-                return (id, Some(self.observations.all()));
+    /// Calls the leader whenever a target has another state here. If a call is lost, it asks in its own time.
+    pub(crate) async fn call_leader(&self) {
+        loop {
+            self.observations.turned.notified().await;
+            let leader = self.member.leadership().borrow().leader;
+            match leader.filter(|id| *id != self.member.id()) {
+                Some(id) => drop(self.ask::<()>(id, TURNED, Vec::new()).await),
+                None => self.called.notify_one(),
             }
-            let told = self.ask(id, OBSERVATIONS, Vec::new()).await;
-            (id, told.ok().flatten())
-        });
-        join_all(asked).await.into_iter().collect()
+            sleep(self.options.least_judge_interval()).await;
+        }
+    }
+
+    /// Asks every voter what has changed. Returns whether a vote may have.
+    pub(crate) async fn hear_voters(&self, hearing: &mut Hearing) -> bool {
+        let voters = self.member.voters();
+        let are_others = !hearing.keys().eq(&voters);
+        if are_others {
+            *hearing = voters
+                .into_iter()
+                .map(|id| (id, Heard::default()))
+                .collect();
+        }
+        let asked = hearing.iter_mut().map(|(id, heard)| self.hear(*id, heard));
+        join_all(asked).await.contains(&true) || are_others
+    }
+
+    async fn hear(&self, id: MemberId, heard: &mut Heard) -> bool {
+        let question = heard.question();
+        heard.take(match id == self.member.id() {
+            true => Some(self.observations.report(&question)),
+            false => self.ask(id, OBSERVATIONS, question).await.ok().flatten(),
+        })
     }
 }

@@ -1,5 +1,7 @@
 //! What an operator can tune.
 
+use std::time::Duration;
+
 use portolan_alerts::AlarmOptions;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +34,11 @@ pub struct SteeringOptions {
 }
 
 impl SteeringOptions {
+    /// The time between two decisions if voters keep calling for them.
+    pub(crate) fn least_judge_interval(&self) -> Duration {
+        Duration::from_millis(self.judge_interval_ms / 10)
+    }
+
     pub(crate) fn alarms(&self) -> AlarmOptions {
         AlarmOptions {
             hold_ms: self.alarm_hold_ms,

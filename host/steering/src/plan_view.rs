@@ -1,6 +1,7 @@
 //! Plans, as operators see them: what would change now.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use futures_util::future::join_all;
 use portolan_consensus::Consistency;
@@ -64,7 +65,10 @@ pub struct RefusalView {
 impl Steering {
     /// The plan for one zone or for all. It reads and decides, but changes nothing. Any member can do this.
     /// Zones are read in parallel, each binding's at its own rate.
-    pub async fn plan(&self, zone: Option<&str>) -> Result<Vec<PlanView>, SteeringError> {
+    pub async fn plan(
+        self: &Arc<Self>,
+        zone: Option<&str>,
+    ) -> Result<Vec<PlanView>, SteeringError> {
         if let Some(zone) = zone {
             let zone = zone_name(zone)?;
             let survey = self.survey(&zone, Scope::Zone, Consistency::Linearizable);
@@ -83,12 +87,11 @@ impl Steering {
     }
 
     /// The plan of a zone, as soon as there is a slot in its binding's queue.
-    async fn plan_of(&self, zone: &ZoneName) -> Result<Plan, SteeringError> {
+    async fn plan_of(self: &Arc<Self>, zone: &ZoneName) -> Result<Plan, SteeringError> {
         let (binding, _) = self.queue_of(zone).await?;
         let queue = self.queue(&binding);
         let _room = queue.look().await;
-        let survey = self.survey(zone, Scope::Zone, Consistency::Stale);
-        Ok(survey.await?.plan)
+        Ok(self.survey_apart(zone, Scope::Zone).await?.plan)
     }
 }
 
@@ -119,11 +122,14 @@ impl From<Plan> for PlanView {
             key: refusal.key,
             reason: refusal.reason,
         };
+        // Collected in place, they would keep the room of the much larger actions.
+        let mut actions: Vec<ActionView> = actions.collect();
+        actions.shrink_to_fit();
         Self {
             zone: plan.zone,
             provider: Some(plan.binding),
             error: None,
-            actions: actions.collect(),
+            actions,
             refused: plan.refused.into_iter().map(view).collect(),
             warnings: plan.warnings.into_iter().map(view).collect(),
             unmanaged: plan.unmanaged,

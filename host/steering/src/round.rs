@@ -12,12 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use portolan_consensus::{Consistency, Error, now_ms};
+use portolan_consensus::{Error, now_ms};
 use portolan_dns::{Action, ActionKind, DnsProvider as _, RecordKey, ZoneName};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
-use tracing::Instrument as _;
 
 use self::outcome::is_made;
 use crate::binding_queue::{Postponed, backoff, concerns_all};
@@ -141,7 +139,8 @@ impl Steering {
             let mut rereads = 0;
             loop {
                 let scope = look.scope.clone();
-                let left = match self.act(zone, look, memory, term).await {
+                // Boxed, because thousands of rounds may wait for a slot.
+                let left = match Box::pin(self.act(zone, look, memory, term)).await {
                     // Somebody else wrote, so decide again.
                     Err(SteeringError::Store(Error::GuardFailed { .. })) if rereads < REREADS => {
                         Left {
@@ -188,16 +187,11 @@ impl Steering {
         let (steering, zone) = (Arc::clone(self), zone.clone());
         async move {
             let began = Instant::now();
-            let part = scope.clone();
-            let look = async move { steering.survey(&zone, part, Consistency::Stale).await };
-            let survey = AbortOnDropHandle::new(tokio::spawn(look.in_current_span())).await;
+            let survey = steering.survey_apart(&zone, scope.clone()).await;
             Look {
                 scope,
                 began,
-                survey: survey.unwrap_or_else(|error| {
-                    let reason = format!("reading the zone ended abnormally: {error}");
-                    Err(SteeringError::Unavailable(reason))
-                }),
+                survey,
             }
         }
     }

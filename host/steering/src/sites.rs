@@ -284,7 +284,7 @@ impl Steering {
     pub(crate) fn view_site(&self, stored: Stored<Site>) -> SiteView {
         let world = self.world();
         let site = stored.document;
-        let addresses = world.addresses();
+        let addresses = world.addresses_at([&site]);
         let outlook = Outlook::new(&world, &addresses, now_ms());
         let state = SiteState::of(site.intent, outlook.site(&site));
         SiteView {

@@ -8,10 +8,10 @@ use parking_lot::Mutex;
 use portolan_alerts::{Condition, Sender};
 use portolan_consensus::{Consistency, Member, Space, Txn};
 use portolan_dns::{BindingName, Providers, ZoneName};
-use portolan_health::{Detector, Prober};
+use portolan_health::Detector;
 use portolan_survivor::Quorum;
 use prometheus::Registry;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::binding_queue::BindingQueue;
 use crate::clusters::Clusters;
@@ -23,6 +23,7 @@ use crate::meter::Meter;
 use crate::observations::OwnObservations;
 use crate::options::SteeringOptions;
 use crate::pieces::{self, Piece, Pieces};
+use crate::probes::Probes;
 use crate::scope::Scope;
 use crate::status::ZoneStatus;
 use crate::store::{Store, revision_of};
@@ -37,13 +38,15 @@ pub struct Steering {
     pub(crate) options: SteeringOptions,
     pub(crate) meter: Arc<Meter>,
     pub(crate) clusters: Arc<dyn Clusters>,
-    pub(crate) prober: Prober,
+    pub(crate) prober: Box<dyn Probes>,
     pub(crate) detector: Detector,
     pub(crate) sender: Sender,
     /// The stored sites and services, and the decisions on them.
     pub(crate) world: watch::Sender<Arc<World>>,
     /// What this member sees of all targets.
     pub(crate) observations: OwnObservations,
+    /// Wakes the judge, because a voter sees a target in another state.
+    pub(crate) called: Notify,
     /// The state of the zones that are in survivor mode here.
     pub(crate) survivors: Mutex<Survivors>,
     /// Whether the group has a quorum, as this member finds it. Only set while a zone is in survivor mode.
@@ -64,7 +67,7 @@ pub struct Ports {
     /// Sharded clusters, whose nodes services can follow.
     pub clusters: Arc<dyn Clusters>,
     /// Health checks.
-    pub prober: Prober,
+    pub prober: Box<dyn Probes>,
     /// Detects the addresses of this member's site.
     pub detector: Detector,
     /// Webhooks.
@@ -94,6 +97,7 @@ impl Steering {
             sender: ports.sender,
             world: watch::Sender::default(),
             observations: OwnObservations::default(),
+            called: Notify::new(),
             survivors: Mutex::default(),
             group: Mutex::default(),
             data: ports.data,

@@ -12,6 +12,8 @@ use portolan_dns::{
     Refusal, ServiceName, Situation, ZoneName, decide, normalize, observe,
 };
 use portolan_lines::{Composed, Served, Target, compose};
+use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument as _;
 
 use crate::books::Books;
 use crate::documents::{
@@ -194,6 +196,20 @@ impl Steering {
         })
     }
 
+    /// A [`survey`](Self::survey) in a task of its own, so that several use several cores.
+    pub(crate) async fn survey_apart(
+        self: &Arc<Self>,
+        zone: &ZoneName,
+        scope: Scope,
+    ) -> Result<Survey, SteeringError> {
+        let (steering, zone) = (Arc::clone(self), zone.clone());
+        let survey = async move { steering.survey(&zone, scope, Consistency::Stale).await };
+        let task = AbortOnDropHandle::new(tokio::spawn(survey.in_current_span()));
+        task.await.map_err(|error| {
+            SteeringError::Unavailable(format!("reading the zone ended abnormally: {error}"))
+        })?
+    }
+
     /// Fails if nobody ever set desired records for the zone. An empty list of them is a document too.
     /// Without a document, nothing says what to do with owned record sets.
     async fn check_wanted(&self, zone: &ZoneName) -> Result<(), SteeringError> {
@@ -293,14 +309,24 @@ impl Steering {
         &self,
         zone: &ZoneName,
         consistency: Consistency,
-    ) -> Result<(BindingName, Stored<Binding>), SteeringError> {
+    ) -> Result<(BindingName, Arc<Stored<Binding>>), SteeringError> {
         let serving = self.serving(zone, consistency).await?;
         let (name, _) = serving.ok_or_else(|| SteeringError::not_served(zone))?;
+        // A binding lists all of its zones, so it is not decoded for each of them.
+        let (queue, revision) = (self.queue(&name), self.revision_of_binding(&name));
+        let known = queue.binding.lock().clone();
+        if let Some(known) = known.filter(|known| known.modified == revision) {
+            return Ok((name, known));
+        }
         let binding = self.load_binding(&name, consistency).await?;
-        Ok((
-            name,
-            binding.ok_or_else(|| SteeringError::not_served(zone))?,
-        ))
+        let binding = Arc::new(binding.ok_or_else(|| SteeringError::not_served(zone))?);
+        *queue.binding.lock() = Some(Arc::clone(&binding));
+        Ok((name, binding))
+    }
+
+    fn revision_of_binding(&self, name: &BindingName) -> Revision {
+        let record = self.member.peek(Space::Steering, &keys::provider(name));
+        record.map_or(Revision::ZERO, |record| record.modified)
     }
 
     /// The name and revision of the binding whose queue the rounds of `zone` use.
@@ -310,8 +336,8 @@ impl Steering {
     ) -> Result<(BindingName, Revision), SteeringError> {
         let serving = self.serving(zone, Consistency::Stale).await?;
         let (name, _) = serving.ok_or_else(|| SteeringError::not_served(zone))?;
-        let binding = self.load_binding(&name, Consistency::Stale).await?;
-        Ok((name, revision_of(&binding)))
+        let revision = self.revision_of_binding(&name);
+        Ok((name, revision))
     }
 }
 

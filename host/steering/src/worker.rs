@@ -30,7 +30,7 @@ const WIND_UP: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Documents that may concern every zone.
-const FOR_ALL: [&str; 4] = [keys::SITES, keys::PRESENCES, keys::PROVIDERS, keys::SERVES];
+const FOR_ALL: [&str; 3] = [keys::SITES, keys::PRESENCES, keys::PROVIDERS];
 
 /// A zone as the worker sees it.
 struct Task {
@@ -67,7 +67,8 @@ impl Steering {
             observing,
             detecting,
             surviving,
-            self.lead_when_elected(shutdown)
+            shutdown.run_until_cancelled(self.call_leader()),
+            Arc::clone(&self).lead_when_elected(shutdown.clone())
         );
     }
 
@@ -94,6 +95,7 @@ impl Steering {
             term,
             worker,
             tasks: BTreeMap::new(),
+            waiting: BTreeSet::new(),
             running: JoinSet::new(),
             zones: HashMap::new(),
             followed: BTreeMap::new(),
@@ -116,6 +118,8 @@ struct Reconciler {
     term: CancellationToken,
     worker: Worker,
     tasks: BTreeMap<ZoneName, Task>,
+    /// The zones without a running round, by the time of their next one.
+    waiting: BTreeSet<(Instant, ZoneName)>,
     running: JoinSet<Finished>,
     /// The zone of each running task.
     zones: HashMap<Id, ZoneName>,
@@ -210,6 +214,8 @@ impl Reconciler {
             piece(WantedSets::PREFIX).or_else(|| piece(ServicesAt::PREFIX))
         {
             self.name_due(zone, name);
+        } else if let Some(zone) = zone(keys::SERVES).filter(|it| self.tasks.contains_key(it)) {
+            self.due(zone);
         } else if let Some(zone) = key.strip_prefix(keys::APPLY) {
             self.apply_now(zone);
         } else if let Some(name) = key.strip_prefix(keys::OWNERS) {
@@ -284,13 +290,17 @@ impl Reconciler {
     /// The task of a zone, due now.
     fn task(&mut self, zone: ZoneName) -> &mut Task {
         let now = Instant::now();
-        let task = self.tasks.entry(zone);
+        let task = self.tasks.entry(zone.clone());
         let task = task.or_insert_with_key(|zone| Task {
             due: now,
             changed: Some(Changed::All),
             memory: Some(Box::new(ZoneMemory::new(zone.clone()))),
             cause: None,
         });
+        if task.memory.is_some() {
+            self.waiting.remove(&(task.due, zone.clone()));
+            self.waiting.insert((now, zone));
+        }
         task.due = now;
         task.cause = self.cause.clone().or(task.cause.take());
         task
@@ -303,7 +313,10 @@ impl Reconciler {
 
     fn start_due(&mut self) {
         let now = Instant::now();
-        for (zone, task) in self.tasks.iter_mut().filter(|(_, task)| task.due <= now) {
+        while self.next_due() <= now
+            && let Some((_, zone)) = self.waiting.pop_first()
+            && let Some(task) = self.tasks.get_mut(&zone)
+        {
             let Some(mut memory) = task.memory.take() else {
                 continue;
             };
@@ -325,15 +338,14 @@ impl Reconciler {
                 let due = round.instrument(span).await;
                 (memory, due)
             });
-            self.zones.insert(round.id(), zone.clone());
+            self.zones.insert(round.id(), zone);
         }
     }
 
     /// The time at which the next idle zone is due. Far in the future if there is none.
     fn next_due(&self) -> Instant {
-        let idle = self.tasks.values().filter(|task| task.memory.is_some());
         let far = Instant::now() + Duration::from_secs(3_600);
-        idle.map(|task| task.due).min().unwrap_or(far)
+        self.waiting.first().map_or(far, |(due, _)| *due)
     }
 
     fn finish(&mut self, finished: Result<(Id, Finished), JoinError>) {
@@ -352,6 +364,7 @@ impl Reconciler {
             let again = task.changed.is_some();
             task.due = Instant::now() + if again { Duration::ZERO } else { due };
             task.memory = Some(memory);
+            self.waiting.insert((task.due, zone));
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::OnceLock;
 
 use imbl::OrdMap;
 use portolan_consensus::documents::{Document, Stored, decode};
@@ -34,6 +35,16 @@ pub(crate) struct World {
 }
 
 impl World {
+    /// Where its documents are in the store.
+    pub(crate) const PREFIXES: [&str; 6] = [
+        keys::SITES,
+        keys::SERVICES,
+        keys::OWNERS,
+        keys::VERDICTS,
+        keys::PRESENCES,
+        keys::SURVIVORS,
+    ];
+
     /// Whether the same targets are checked as in another world.
     pub(crate) fn checks_like(&self, other: &Self) -> bool {
         self.sites.ptr_eq(&other.sites)
@@ -99,8 +110,16 @@ impl World {
 
     /// The known addresses of all sites.
     pub(crate) fn addresses(&self) -> SiteAddresses {
+        self.addresses_at(self.sites.values().map(|stored| &stored.document))
+    }
+
+    /// The known addresses of some sites.
+    pub(crate) fn addresses_at<'a>(
+        &self,
+        sites: impl IntoIterator<Item = &'a Site>,
+    ) -> SiteAddresses {
         let mut known = BTreeMap::new();
-        for site in self.sites.values().map(|stored| &stored.document) {
+        for site in sites {
             for family in Family::ALL {
                 let addresses = self.addresses_of(site, family);
                 if !addresses.is_empty() {
@@ -180,20 +199,17 @@ pub(crate) struct Outlook<'a> {
     pub(crate) addresses: &'a SiteAddresses,
     pub(crate) now_ms: u64,
     /// The health of each site as a whole, computed once for all services.
-    sites: BTreeMap<&'a SiteCode, Health>,
+    sites: OnceLock<BTreeMap<SiteCode, Health>>,
 }
 
 impl<'a> Outlook<'a> {
     pub(crate) fn new(world: &'a World, addresses: &'a SiteAddresses, now_ms: u64) -> Self {
-        let mut outlook = Self {
+        Self {
             world,
             addresses,
             now_ms,
-            sites: BTreeMap::new(),
-        };
-        let sites = world.sites.values().map(|stored| &stored.document);
-        outlook.sites = sites.map(|site| (&site.code, outlook.site(site))).collect();
-        outlook
+            sites: OnceLock::new(),
+        }
     }
 
     /// The health of a site as a whole.
@@ -222,7 +238,13 @@ impl HealthView for Outlook<'_> {
     fn health(&self, service: &Service, site: &Site, family: Family) -> Health {
         let target = targets::of_service(service, site, family, self.addresses);
         let own = target.map_or(Health::Up, |target| self.target(&target));
-        let whole = self.sites.get(&site.code).copied();
+        let sites = self.sites.get_or_init(|| {
+            let sites = self.world.sites.values().map(|stored| &stored.document);
+            sites
+                .map(|site| (site.code.clone(), self.site(site)))
+                .collect()
+        });
+        let whole = sites.get(&site.code).copied();
         whole.unwrap_or_else(|| self.site(site)).and(own)
     }
 

@@ -4,6 +4,7 @@ mod records;
 mod value;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use portolan_consensus::{Consistency, Revision, Space, Txn, now_ms};
 use portolan_dns::{BindingName, DomainName, ServiceName, Wanted, ZoneName};
@@ -223,7 +224,10 @@ impl Steering {
 
     /// Makes the leader apply the desired state of one zone or of all now, even if it was waiting to retry.
     /// Returns the plans.
-    pub async fn apply(&self, zone: Option<&str>) -> Result<Vec<PlanView>, SteeringError> {
+    pub async fn apply(
+        self: &Arc<Self>,
+        zone: Option<&str>,
+    ) -> Result<Vec<PlanView>, SteeringError> {
         let plans = self.plan(zone).await?;
         let key = match zone {
             Some(zone) => keys::apply(&zone_name(zone)?),

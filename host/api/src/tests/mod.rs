@@ -111,7 +111,7 @@ impl Daemon {
         let ports = Ports {
             providers: Arc::new(PluginProviders(plugins.clone())),
             clusters: Arc::new(NoClusters),
-            prober: Prober::new(ProbeOptions::default()).unwrap(),
+            prober: Box::new(Prober::new(ProbeOptions::default()).unwrap()),
             detector: Detector::new(DetectOptions::default()).unwrap(),
             sender: Sender::new(SendOptions::default()).unwrap(),
             data: data.path().to_owned(),

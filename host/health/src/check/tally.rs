@@ -92,14 +92,15 @@ impl Tally {
 
     /// When the next probe is due: one interval after the last result, up to a tenth more or less. `random`
     /// (any number) decides how much, so that members and targets do not fall into step. Due at once if there
-    /// is no result yet.
+    /// is no result yet, and after two fifths of the interval while a target that is up has begun to fail.
     pub fn due_ms(&self, pace: &Pace, random: u64) -> u64 {
         let Some(heard_ms) = self.heard_ms else {
             return self.since_ms;
         };
         let permille = 900 + random % 201;
         let pause = pace.interval_ms(self.state).saturating_mul(permille) / 1_000;
-        heard_ms.saturating_add(pause)
+        let is_suspect = self.state == TargetState::Up && self.failures > 0;
+        heard_ms.saturating_add(if is_suspect { pause / 5 * 2 } else { pause })
     }
 
     fn count(&mut self, finding: Finding) {
@@ -234,6 +235,16 @@ mod tests {
         assert_eq!(tally.due_ms(&p, 100), 1_100);
         tally.hear(2_000, Failure, &p);
         assert_eq!(tally.due_ms(&p, 100), 12_000);
+    }
+
+    #[test]
+    fn a_failure_is_confirmed_or_refuted_early() {
+        let (pace, mut tally) = (Pace::default(), Tally::new(0));
+        let pauses = [Success, Failure, Success, Failure, Failure, Failure].map(|finding| {
+            tally.hear(0, finding, &pace);
+            tally.due_ms(&pace, 100)
+        });
+        assert_eq!(pauses, [1_000, 400, 1_000, 400, 400, 1_000]);
     }
 
     fn finding() -> impl Strategy<Value = Finding> {

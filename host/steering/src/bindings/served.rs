@@ -1,5 +1,7 @@
 //! Which zones a binding serves. Each zone has at most one binding.
 
+use std::collections::BTreeSet;
+
 use portolan_consensus::{Consistency, Space, Txn};
 use portolan_dns::{BindingName, ZoneName};
 
@@ -75,8 +77,9 @@ impl Steering {
 
 /// Refuses a zone that is named twice.
 pub(super) fn check_zones(zones: &[ZoneName]) -> Result<(), SteeringError> {
+    let mut listed = BTreeSet::new();
     for (index, zone) in zones.iter().enumerate() {
-        if zones[..index].contains(zone) {
+        if !listed.insert(zone) {
             return Err(SteeringError::invalid(
                 format!("zones[{index}]"),
                 format!("{zone} is listed twice"),

@@ -235,7 +235,7 @@ fn steering_on(
     let ports = Ports {
         providers: Arc::new(Twins(Arc::clone(twin))),
         clusters: Arc::clone(clusters) as Arc<dyn Clusters>,
-        prober: Prober::new(ProbeOptions::default()).unwrap(),
+        prober: Box::new(Prober::new(ProbeOptions::default()).unwrap()),
         detector: Detector::new(DetectOptions::default()).unwrap(),
         sender: Sender::new(SendOptions::default()).unwrap(),
         data: data.to_owned(),

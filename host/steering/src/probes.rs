@@ -1,0 +1,31 @@
+//! How health checks reach their targets.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use portolan_health::{Check, ProbeFailure, Probed, Prober};
+
+/// Runs probes: over the network, or in a simulation.
+#[async_trait]
+pub trait Probes: Send + Sync {
+    /// As [`Prober::probe`].
+    async fn probe(
+        &self,
+        address: IpAddr,
+        check: &Check,
+        timeout: Duration,
+    ) -> Result<Probed, ProbeFailure>;
+}
+
+#[async_trait]
+impl Probes for Prober {
+    async fn probe(
+        &self,
+        address: IpAddr,
+        check: &Check,
+        timeout: Duration,
+    ) -> Result<Probed, ProbeFailure> {
+        Prober::probe(self, address, check, timeout).await
+    }
+}
