@@ -99,7 +99,7 @@ faults:
 	  cargo test --workspace --test faults -- --nocapture whatever_happens
 
 ## Compare with etcd in the same run: a table, and target/bench/etcd.json. `BENCH=steer make bench` measures
-## that part alone: write, read, secure, probe, steer, move, vendor, large, query, plugin or watch.
+## that part alone: write, read, secure, probe, steer, move, vendor, large, query, plugin, watch or growth.
 bench: packages plugins
 	cargo build --release --workspace --bin portolan --bin bench
 ifneq ($(filter plugin,$(or $(BENCH),plugin)),)

@@ -20,8 +20,12 @@
 
 mod disk;
 mod failover;
+mod growth;
+mod idle;
 mod large;
+mod masters;
 mod moves;
+mod pauses;
 mod plugin_calls;
 mod plugins;
 mod probe;
@@ -34,6 +38,7 @@ mod steer;
 mod system;
 mod targets;
 mod vendors;
+mod verdict;
 mod watch;
 
 use std::fs;
@@ -44,6 +49,10 @@ use clap::Parser;
 
 use crate::report::{Memory, Report};
 use crate::system::{Name, Operation, System};
+
+/// The daemon's, for its parts that run in this process.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Compares Portolan with etcd and says which targets are met.
 #[derive(Parser)]
@@ -78,9 +87,16 @@ struct Arguments {
         long, value_delimiter = ',',
         default_values = [
             "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query", "plugin", "watch",
+            "growth", "idle",
         ],
     )]
     operations: Vec<Operation>,
+    /// What grows; everything by default.
+    #[arg(long, value_delimiter = ',')]
+    growth: Vec<growth::Part>,
+    /// How long `pause` goes on.
+    #[arg(long, default_value_t = 60)]
+    minutes: u64,
     /// Where data and the results go.
     #[arg(long, default_value = "target/bench")]
     output: PathBuf,
@@ -189,6 +205,20 @@ async fn main() {
         vec![]
     };
 
+    let growth = if arguments.operations.contains(&Operation::Growth) {
+        Some(growth::measure(&directory, &arguments).await)
+    } else {
+        None
+    };
+
+    let mut others = vec![];
+    if arguments.operations.contains(&Operation::Idle) {
+        others.extend(idle::measure(&directory).await);
+    }
+    if arguments.operations.contains(&Operation::Pause) {
+        others.push(pauses::measure(&directory, arguments.minutes).await);
+    }
+
     let mut systems = vec![];
     if arguments.workloads().next().is_some() {
         progress("starting the groups");
@@ -251,17 +281,25 @@ async fn main() {
         secure,
         plugins,
         watch,
+        growth,
+        others,
         keys: arguments.keys,
     };
     report.print();
     let file = directory.join("etcd.json");
     fs::write(&file, report.to_json()).expect("write the results");
-    println!("\nwritten to {}", file.display());
+    fs::write(directory.join("goals.md"), report.to_markdown()).expect("write the table");
+    println!("written to {}", directory.display());
 }
 
 /// A line on stderr, so that stdout holds the tables alone.
 fn progress(doing: &str) {
     eprintln!("… {doing}");
+}
+
+/// Waits for up to a second, so that a failure comes at any point between two probes.
+async fn any_moment() {
+    tokio::time::sleep(Duration::from_secs_f64(rand::random())).await;
 }
 
 /// The middle one of the values.

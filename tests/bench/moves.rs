@@ -17,8 +17,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::median;
 use crate::targets::{MASTER_MOVES_MS, SITE_MOVES_MS};
+use crate::{any_moment, masters, median};
 
 /// How often a site is killed; and how often each of its shards fails over.
 const SITE_ROUNDS: usize = 7;
@@ -45,7 +45,7 @@ pub(crate) struct Move {
 }
 
 impl Move {
-    fn new(what: &'static str, goal_ms: f64, all_ms: Vec<f64>) -> Self {
+    pub(crate) fn new(what: &'static str, goal_ms: f64, all_ms: Vec<f64>) -> Self {
         Self {
             what,
             goal_ms,
@@ -63,7 +63,7 @@ impl Move {
     }
 }
 
-/// Both kinds.
+/// All kinds.
 pub(crate) async fn measure(directory: &Path) -> Vec<Move> {
     let home = directory.join("moves");
     let _ = fs::remove_dir_all(&home);
@@ -81,18 +81,19 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Move> {
     };
     let local = json!({"plugin": "local", "zones": [ZONE]});
     stage.put("/api/v1/dns/providers/here", &local).await;
-    let measured = vec![
+    let mut measured = vec![
         Move::new(
-            "a killed site's line",
+            "site killed → its line moved",
             SITE_MOVES_MS,
             stage.kill_sites(&home).await,
         ),
         Move::new(
-            "a shard's new master",
+            "new master stored → DNS follows",
             MASTER_MOVES_MS,
             stage.kill_masters().await,
         ),
     ];
+    measured.extend(masters::measure(&stage.client()).await);
     drop(stage);
     let _ = fs::remove_dir_all(&home);
     measured
@@ -136,6 +137,7 @@ impl Stage {
         let mut took_ms = vec![];
         for _ in 0..SITE_ROUNDS {
             self.all_answer("www", SITES[0]).await;
+            any_moment().await;
             let began = Instant::now();
             servers[0].kill9();
             let answered = self.all_answer("www", SITES[1]).await;

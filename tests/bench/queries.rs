@@ -20,7 +20,7 @@ const ZONE: &str = "example.com";
 const NAMES: usize = 500;
 const ROUNDS: usize = 5;
 /// Of each server, in each round.
-const SECONDS: &str = "3";
+const SECONDS: &str = "2";
 
 /// How many queries a server answers.
 #[derive(Debug, Serialize)]
@@ -60,7 +60,7 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Queries> {
     let mut measured: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
     for _ in 0..ROUNDS {
         for (name, server) in servers {
-            let per_second = ask(server, &file);
+            let per_second = ask(server, &file, &[]);
             measured.entry(name).or_default().push(per_second);
         }
     }
@@ -105,7 +105,7 @@ fn address(number: usize) -> String {
 }
 
 /// Queries that a server answers in a second; panics if it leaves more than a few unanswered.
-fn ask(server: SocketAddr, queries: &Path) -> f64 {
+pub(crate) fn ask(server: SocketAddr, queries: &Path, options: &[&str]) -> f64 {
     let output = Command::new("dnsperf")
         .args([
             "-s",
@@ -115,6 +115,7 @@ fn ask(server: SocketAddr, queries: &Path) -> f64 {
         ])
         .args(["-l", SECONDS, "-c", "4", "-q", "200", "-d"])
         .arg(queries)
+        .args(options)
         .output()
         .unwrap_or_else(|error| panic!("cannot run dnsperf (package dnsperf): {error}"));
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -128,6 +129,7 @@ fn ask(server: SocketAddr, queries: &Path) -> f64 {
     };
     let (sent, answered) = (value("Queries sent:"), value("Queries completed:"));
     assert!(answered >= 0.99 * sent, "{server} loses queries: {said}");
-    assert!(said.contains("NOERROR"), "{server} has no answers: {said}");
+    let is_right = said.contains(&format!("NOERROR {answered} "));
+    assert!(is_right, "{server} lacks answers: {said}");
     value("Queries per second:")
 }

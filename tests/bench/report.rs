@@ -5,6 +5,7 @@ use serde_json::json;
 
 use crate::disk::Disk;
 use crate::failover::Failover;
+use crate::growth::Growth;
 use crate::large::Large;
 use crate::moves::Move;
 use crate::plugins::Plugins;
@@ -16,9 +17,10 @@ use crate::secure::Secure;
 use crate::steer::Steer;
 use crate::targets::{PROBES, judge, rate_goal};
 use crate::vendors::{Effort, Manners};
+use crate::verdict::{Verdict, table};
 use crate::watch::{self, Watched};
 
-const MEBIBYTE: f64 = 1_048_576.0;
+pub(crate) const MEBIBYTE: f64 = 1_048_576.0;
 
 /// Resident memory of a group's three members.
 #[derive(Debug, Serialize)]
@@ -45,9 +47,13 @@ pub(crate) struct Report {
     pub(crate) vendors: Vec<Manners>,
     pub(crate) plugins: Option<Plugins>,
     pub(crate) watch: Vec<Watched>,
+    pub(crate) growth: Option<Growth>,
     pub(crate) large: Option<Large>,
     pub(crate) queries: Vec<Queries>,
     pub(crate) secure: Option<Secure>,
+    /// What has no figures but its verdict.
+    #[serde(skip)]
+    pub(crate) others: Vec<Verdict>,
 }
 
 impl Report {
@@ -113,8 +119,9 @@ impl Report {
         self.large.iter().for_each(print_large);
         self.plugins.iter().for_each(Plugins::print);
         watch::print(&self.watch);
+        self.growth.iter().for_each(Growth::print);
         print_queries(&self.queries);
-        self.print_verdicts();
+        println!("\n{}", self.to_markdown());
     }
 
     fn print_rows(&self) {
@@ -157,19 +164,9 @@ impl Report {
         }
     }
 
-    fn print_verdicts(&self) {
-        let verdicts = judge(self);
-        if verdicts.is_empty() {
-            return;
-        }
-        println!("\ntargets");
-        for verdict in verdicts {
-            let mark = if verdict.met { "met   " } else { "MISSED" };
-            println!(
-                "  {mark} {:<34} {:>8.2}   goal {}",
-                verdict.what, verdict.measured, verdict.goal
-            );
-        }
+    /// The table of goals.
+    pub(crate) fn to_markdown(&self) -> String {
+        table(&judge(self), &self.disk)
     }
 }
 
@@ -265,8 +262,8 @@ fn print_steer(steer: &Steer) {
     let [empty, loaded, after] = steer.resident_bytes.map(|bytes| bytes as f64 / MEBIBYTE);
     println!(
         "steering, {}: plan of {} record sets p50 {:.0} ms, max {:.0} ms; first apply {:.0} ms; \
-         {} rounds without a write; memory {empty:.0} MiB, with them {loaded:.0} MiB, after plans \
-         and rounds {after:.0} MiB",
+         {} rounds without a write; memory {empty:.0} MiB, with them {loaded:.0} MiB, after a restart \
+         and plans {after:.0} MiB",
         steer.provider,
         steer.record_sets,
         steer.plan_p50_ms,

@@ -40,6 +40,8 @@ pub(crate) struct Numbers {
     pub(crate) cpu_per_10k: f64,
     /// Operations per second of each round.
     pub(crate) rounds: Vec<f64>,
+    /// `cpu_per_10k` of each round.
+    pub(crate) cpu_rounds: Vec<f64>,
 }
 
 pub(crate) async fn run(systems: &[System], arguments: &Arguments) -> Vec<Row> {
@@ -104,13 +106,15 @@ async fn one(
 
 fn summarise(system: &'static str, rounds: &[Measured]) -> Numbers {
     let rate = |round: &Measured| round.answered as f64 / round.elapsed.as_secs_f64();
+    let cpu = |round: &Measured| round.cpu_seconds * 1e4 / round.answered as f64;
     let over_rounds = |value: &dyn Fn(&Measured) -> f64| median(rounds.iter().map(value).collect());
     Numbers {
         system,
         per_second: over_rounds(&rate),
         p50_ms: over_rounds(&|round| round.latency.value_at_quantile(0.50) as f64 / 1e3),
         p99_ms: over_rounds(&|round| round.latency.value_at_quantile(0.99) as f64 / 1e3),
-        cpu_per_10k: over_rounds(&|round| round.cpu_seconds * 1e4 / round.answered as f64),
+        cpu_per_10k: over_rounds(&cpu),
+        cpu_rounds: rounds.iter().map(cpu).collect(),
         rounds: rounds.iter().map(rate).collect(),
     }
 }

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::median;
+use crate::verdict::ratios;
+use crate::{SETTLE, median};
 
 const ZONES: usize = 100;
 const SETS_PER_ZONE: usize = 100;
@@ -43,9 +44,11 @@ pub(crate) struct Steer {
     pub(crate) plan_max_ms: f64,
     /// Reading the same zones without planning; only where somebody else can be asked.
     pub(crate) bare_read_p50_ms: Option<f64>,
+    /// Each plan ÷ the read that followed it.
+    pub(crate) in_bare_reads: Vec<f64>,
     /// Rounds over all zones in which nothing was written, neither to the provider nor to the store.
     pub(crate) quiet_rounds: usize,
-    /// The daemon's resident memory without zones, with them, and after plans and rounds.
+    /// The daemon's resident memory without zones, with them, and after a restart and the plans.
     pub(crate) resident_bytes: [u64; 3],
 }
 
@@ -86,7 +89,7 @@ async fn steer(
         daemon = daemon.plugins(&built_plugins());
     }
     daemon.start_ready().await;
-    let stage = Stage {
+    let mut stage = Stage {
         client: daemon.client(),
         daemon,
     };
@@ -99,15 +102,22 @@ async fn steer(
     let first_apply_ms = ms_since(began);
     let loaded = stage.resident_bytes();
 
-    let mut plans = vec![];
+    // The audit of the last requests is still being written.
+    tokio::time::sleep(SETTLE).await;
+    stage.stays_quiet().await;
+    // No regular round is to fall into a plan or a read.
+    stage.daemon.stop().await;
+    stage.daemon = stage
+        .daemon
+        .variable("PORTOLAN_STEERING_INTERVAL_MS", "600000");
+    stage.daemon.start_ready().await;
+    stage.client = stage.daemon.client();
+    tokio::time::sleep(SETTLE).await;
+    let (mut plans, mut reads, server) = (vec![], vec![], server.map(Arc::new));
     for _ in 0..PLANS {
         plans.push(stage.plan().await);
-    }
-    stage.stays_quiet().await;
-    let mut reads = vec![];
-    if let Some(server) = server.map(Arc::new) {
-        for _ in 0..PLANS {
-            reads.push(read_all(&server).await);
+        if let Some(server) = &server {
+            reads.push(read_all(server).await);
         }
     }
     let after = stage.resident_bytes();
@@ -117,6 +127,7 @@ async fn steer(
         provider,
         record_sets: ZONES * SETS_PER_ZONE,
         first_apply_ms,
+        in_bare_reads: ratios(&plans, &reads),
         plan_max_ms: plans.iter().copied().fold(0.0, f64::max),
         plan_p50_ms: median(plans),
         bare_read_p50_ms: Some(median(reads)).filter(|ms| !ms.is_nan()),

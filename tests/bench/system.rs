@@ -48,6 +48,12 @@ pub(crate) enum Operation {
     Plugin,
     /// Writes beside many watchers, with a group of its own.
     Watch,
+    /// Everything at three sizes.
+    Growth,
+    /// The size of the program, and a member that does nothing.
+    Idle,
+    /// Members stand still for moments, for an hour. Only on request.
+    Pause,
 }
 
 impl System {
@@ -150,7 +156,7 @@ impl System {
         };
         let endpoint = endpoint.clone();
         move |number| {
-            let (path, body) = make(&format!("key-{number:08}"));
+            let (path, body) = make(&format!("key-{number:016}"));
             endpoint.request("POST", path, &body.to_string())
         }
     }

@@ -1,71 +1,48 @@
 //! The targets. Ratios compare with etcd in the same run.
 
-use serde::Serialize;
-
+use crate::median;
 use crate::plugins::Plugins;
 use crate::report::Report;
 use crate::rounds::{Numbers, Row};
 use crate::secure::Secure;
 use crate::system::Operation;
+use crate::verdict::{Verdict, at_least, at_most, ratios};
 
 /// Clients, and how many times etcd's writes per second.
-const WRITES: [(usize, f64); 4] = [(1, 1.5), (16, 2.5), (64, 3.5), (256, 4.0)];
+const WRITES: [(usize, f64); 4] = [(1, 2.0), (16, 3.5), (64, 4.5), (256, 5.5)];
 /// Clients, and how many times etcd's linearizable reads per second.
-const READS: [(usize, f64); 4] = [(1, 2.5), (16, 6.0), (64, 8.0), (256, 9.0)];
+const READS: [(usize, f64); 4] = [(1, 6.0), (16, 9.0), (64, 10.0), (256, 14.0)];
 /// CPU per operation, as a share of etcd's, from this many clients on.
-const CPU: (usize, f64) = (16, 0.25);
+const CPU: (usize, f64) = (16, 0.2);
 /// The 99th percentile, as a share of etcd's, at this many clients.
 const P99: (usize, f64) = (64, 0.5);
 /// One write at one client, in `fdatasync`s of the same disk: two fsyncs and two hops are in it.
 const WRITE_IN_SYNCS: f64 = 4.0;
 /// Median failover in milliseconds, and how many times faster than etcd's.
-const FAILOVER: (f64, f64) = (800.0, 1.5);
+const FAILOVER: (f64, f64) = (500.0, 1.5);
 /// Memory of three members, as a share of etcd's.
-const MEMORY: f64 = 1.0;
+const MEMORY: f64 = 0.5;
 /// Milliseconds until a member with a million keys is ready.
 const RESTART_MS: f64 = 3_000.0;
 /// Nodes that one core probes in a second.
 pub(crate) const PROBES: f64 = 10_000.0;
 /// Milliseconds of the slowest plan over all zones.
 const PLAN_MS: f64 = 1_000.0;
+/// A plan, in bare reads of the same zones.
+const PLAN_IN_READS: f64 = 1.5;
 /// Milliseconds until all members answer with another site once one is dead that is checked each second.
-pub(crate) const SITE_MOVES_MS: f64 = 10_000.0;
+pub(crate) const SITE_MOVES_MS: f64 = 2_000.0;
+/// Milliseconds until a shard has another master, if the old one was killed and if it hangs.
+pub(crate) const MASTER_REPLACED_MS: [f64; 2] = [2_500.0, 4_000.0];
 /// Milliseconds until all members answer with a shard's new master once the store has it.
 pub(crate) const MASTER_MOVES_MS: f64 = 2_000.0;
 /// Milliseconds until a dead site's lines have moved in a zone of a hundred thousand record sets.
 const LARGE_MOVES_MS: f64 = 5_000.0;
-/// DNS queries per second, as a share of the slowest of BIND, Knot and PowerDNS.
+/// DNS queries per second, as a share of the fastest of BIND, Knot and PowerDNS.
 const QUERIES: f64 = 1.0;
 
 /// Operations per second over TLS with a token, as a share of those in clear.
 const OVER_TLS: f64 = 0.85;
-
-/// Whether one target was reached.
-#[derive(Debug, Serialize)]
-pub(crate) struct Verdict {
-    pub(crate) what: String,
-    pub(crate) goal: String,
-    pub(crate) measured: f64,
-    pub(crate) met: bool,
-}
-
-fn at_least(what: String, goal: f64, measured: f64) -> Verdict {
-    Verdict {
-        what,
-        goal: format!("≥ {goal}"),
-        measured,
-        met: measured >= goal,
-    }
-}
-
-fn at_most(what: String, goal: f64, measured: f64) -> Verdict {
-    Verdict {
-        what,
-        goal: format!("≤ {goal}"),
-        measured,
-        met: measured <= goal,
-    }
-}
 
 fn of_plugins(plugins: &Plugins) -> Vec<Verdict> {
     let (rust, python) = (&plugins.languages["rust"], &plugins.languages["python"]);
@@ -153,7 +130,9 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
     }
     if let [etcd, portolan] = &report.failovers[..] {
         let (goal_ms, goal_ratio) = FAILOVER;
-        verdicts.push(at_most("failover, ms".into(), goal_ms, portolan.median_ms));
+        verdicts.push(
+            at_most("failover, ms".into(), goal_ms, portolan.median_ms).of_rounds(&portolan.all_ms),
+        );
         let ratio = etcd.median_ms / portolan.median_ms;
         verdicts.push(at_least("etcd's failover ÷ ours".into(), goal_ratio, ratio));
     }
@@ -172,10 +151,15 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
     for steer in &report.steer {
         let what = format!("slowest plan, {}, ms", steer.provider);
         verdicts.push(at_most(what, PLAN_MS, steer.plan_max_ms));
+        if !steer.in_bare_reads.is_empty() {
+            let what = format!("plan ÷ bare read, {}", steer.provider);
+            let verdict = at_most(what, PLAN_IN_READS, median(steer.in_bare_reads.clone()));
+            verdicts.push(verdict.of_rounds(&steer.in_bare_reads));
+        }
     }
     for moved in &report.moves {
-        let what = format!("slowest move, {}, ms", moved.what);
-        verdicts.push(at_most(what, moved.goal_ms, moved.max_ms()));
+        let what = format!("{}, ms", moved.what);
+        verdicts.push(at_most(what, moved.goal_ms, moved.median_ms).of_rounds(&moved.all_ms));
     }
     verdicts.extend(report.plugins.iter().flat_map(of_plugins));
     if let Some(large) = &report.large {
@@ -183,17 +167,16 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
         verdicts.push(at_most(what, LARGE_MOVES_MS, large.slowest_ms()));
     }
     if let [ours, others @ ..] = &report.queries[..] {
-        let slowest = others
-            .iter()
-            .map(|it| it.per_second)
-            .fold(f64::INFINITY, f64::min);
-        let ratio = ours.per_second / slowest;
+        let fastest = others.iter().map(|it| it.per_second).fold(0.0, f64::max);
+        let ratio = ours.per_second / fastest;
         verdicts.push(at_least(
-            "queries/s ÷ the slowest other server's".into(),
+            "queries/s ÷ the fastest other server's".into(),
             QUERIES,
             ratio,
         ));
     }
+    verdicts.extend(report.growth.iter().flat_map(|it| it.verdicts.clone()));
+    verdicts.extend(report.others.clone());
     verdicts
 }
 
@@ -223,12 +206,18 @@ fn judge_row(
 ) {
     if let Some(goal) = rate_goal(row.operation, row.clients) {
         let ratio = portolan.per_second / etcd.per_second;
-        verdicts.push(at_least(format!("{name}: rate ÷ etcd's"), goal, ratio));
+        verdicts.push(
+            at_least(format!("{name}: rate ÷ etcd's"), goal, ratio)
+                .of_rounds(&ratios(&portolan.rounds, &etcd.rounds)),
+        );
     }
     let (from_clients, share) = CPU;
     if row.clients >= from_clients {
         let measured = portolan.cpu_per_10k / etcd.cpu_per_10k;
-        verdicts.push(at_most(format!("{name}: CPU ÷ etcd's"), share, measured));
+        verdicts.push(
+            at_most(format!("{name}: CPU ÷ etcd's"), share, measured)
+                .of_rounds(&ratios(&portolan.cpu_rounds, &etcd.cpu_rounds)),
+        );
     }
     let (at_clients, share) = P99;
     if row.clients == at_clients {

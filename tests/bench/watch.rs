@@ -55,8 +55,8 @@ pub(crate) async fn measure(directory: &Path, arguments: &Arguments) -> Vec<Watc
         progress(&format!(
             "{watchers} watchers of {percent_of_writes} % of the writes"
         ));
-        // Keys are `key-` and eight digits.
-        let prefix = format!("key-{}", "0".repeat((8 - digits + rarity) as usize));
+        // Keys are `key-` and 16 digits.
+        let prefix = format!("key-{}", "0".repeat((16 - digits + rarity) as usize));
         let mut case = Watched {
             keys,
             watchers,
@@ -88,7 +88,11 @@ pub(crate) async fn measure(directory: &Path, arguments: &Arguments) -> Vec<Watc
 }
 
 /// Watchers that count the bytes that they get.
-async fn watch(address: &str, prefix: &str, count: usize) -> (JoinSet<()>, Arc<AtomicU64>) {
+pub(crate) async fn watch(
+    address: &str,
+    prefix: &str,
+    count: usize,
+) -> (JoinSet<()>, Arc<AtomicU64>) {
     let (mut readers, bytes) = (JoinSet::new(), Arc::new(AtomicU64::new(0)));
     for _ in 0..count {
         let opened = KeyWatch::open(address, prefix, "").await;

@@ -1,0 +1,89 @@
+//! One plan over more and more zones of the provider `local`, whose record sets are in the member's memory, too.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use portolan_tests::{Daemon, Load};
+use serde_json::json;
+use tempfile::TempDir;
+use tokio::time::sleep;
+
+use super::plot::Plot;
+use crate::report::MEBIBYTE;
+use crate::verdict::{Verdict, at_most};
+use crate::{median, progress};
+
+const SIZES: [u64; 3] = [10_000, 100_000, 1_000_000];
+const SETS_PER_ZONE: u64 = 100;
+/// No regular round is to fall into a plan.
+const CONFIG: &str = "[steering]\ninterval_ms = 600000\n";
+const GIVES_UP: Duration = Duration::from_secs(600);
+
+pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [Plot; 2] {
+    let of = "record sets in zones of 100";
+    let mut time = Plot::new("All zones, seconds", of, &SIZES);
+    let mut memory = Plot::new("Memory of the member, MiB", of, &SIZES);
+    for sets in SIZES {
+        progress(&format!("planning {sets} record sets"));
+        let home = TempDir::new_in(directory).expect("create the daemon's home");
+        let mut daemon = Daemon::new(home.path(), 1)
+            .config(CONFIG)
+            .variable("PORTOLAN_LOG_LEVEL", "warn");
+        daemon.start_ready().await;
+        time.add("created", create(&daemon, sets / SETS_PER_ZONE).await);
+        let mut plans = vec![];
+        for _ in 0..3 {
+            let began = Instant::now();
+            let plan = daemon.client().get("/api/v1/dns/plan").await.body;
+            plans.push(began.elapsed().as_secs_f64());
+            assert_eq!(plan.matches("as wanted").count() as u64, sets);
+        }
+        let (plan, resident) = (
+            median(plans.clone()),
+            daemon.running().resident_bytes() as f64,
+        );
+        time.add("planned", plan);
+        memory.add("resident", resident / MEBIBYTE);
+        if sets == SIZES[2] {
+            verdicts.extend([
+                at_most(format!("plan of {sets} record sets, s"), 20.0, plan).of_rounds(&plans),
+                at_most(
+                    "memory for each of them, bytes".into(),
+                    500.0,
+                    resident / sets as f64,
+                ),
+            ]);
+        }
+    }
+    [time, memory]
+}
+
+/// Returns the seconds until all zones have their record sets.
+async fn create(daemon: &Daemon, zones: u64) -> f64 {
+    let (began, client, endpoint) = (Instant::now(), daemon.client(), daemon.endpoint());
+    let names = Vec::from_iter((0..zones).map(|it| format!("zone-{it}.test")));
+    let reply = client
+        .put(
+            "/api/v1/dns/providers/here",
+            &json!({"plugin": "local", "zones": names}),
+        )
+        .await;
+    assert_eq!(reply.status, 200, "{}", reply.body);
+    let record = |it| json!({"name": format!("host-{it}"), "type": "A", "ttl": 300, "values": ["192.0.2.1"]});
+    let body = json!({"records": Vec::from_iter((0..SETS_PER_ZONE).map(record))}).to_string();
+    let put =
+        move |zone| endpoint.request("PUT", &format!("/api/v1/dns/zones/{zone}/records"), &body);
+    Load::send_all(&daemon.endpoint(), 4, names.into_iter().map(put)).await;
+    while client
+        .get("/api/v1/dns/status")
+        .await
+        .body
+        .matches("in-sync")
+        .count()
+        < zones as usize
+    {
+        assert!(began.elapsed() < GIVES_UP, "the zones are not in sync");
+        sleep(began.elapsed() / 20).await;
+    }
+    began.elapsed().as_secs_f64()
+}

@@ -1,0 +1,171 @@
+//! Five voters in this process check more and more sites, with default options.
+//!
+//! The sites are in memory. What the members tell one another goes over loopback.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use axum::Router;
+use axum::extract::Request;
+use axum::http::StatusCode;
+use hyper_util::rt::TokioIo;
+use portolan_alerts::{SendOptions, Sender};
+use portolan_consensus::documents::{decode, encode};
+use portolan_consensus::{
+    Member, Options, PEER_PROTOCOL, Revision, Space, StartMode, Txn, Watch, testing,
+};
+use portolan_dns::twin::{Twin, Twins};
+use portolan_health::{Check, DetectOptions, Detector, ProbeFailure, Probed, Verdict};
+use portolan_lines::Site;
+use portolan_steering::{NoClusters, Ports, Probes, Steering, SteeringOptions};
+use portolan_tests::{PATIENCE, eventually};
+use prometheus::Registry;
+use serde_json::json;
+use tempfile::TempDir;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::percent_of_a_core;
+use super::plot::Plot;
+use crate::{SETTLE, progress};
+
+const SIZES: [u64; 3] = [100, 1_000, 10_000];
+const VOTERS: u64 = 5;
+/// The address of the first site.
+const FIRST: u32 = Ipv4Addr::new(10, 0, 0, 1).to_bits();
+
+#[derive(Clone, Default)]
+struct Sites {
+    /// How many are dead, from the first one on.
+    dead: Arc<AtomicU32>,
+    probes: Arc<AtomicU64>,
+}
+
+#[async_trait]
+impl Probes for Sites {
+    async fn probe(&self, address: IpAddr, _: &Check, _: Duration) -> Result<Probed, ProbeFailure> {
+        self.probes.fetch_add(1, Relaxed);
+        match address < Ipv4Addr::from(FIRST + self.dead.load(Relaxed)) {
+            true => Err(ProbeFailure::Down("connection refused".to_owned())),
+            false => Ok(Probed {
+                took: Duration::ZERO,
+            }),
+        }
+    }
+}
+
+pub(super) async fn measure(directory: &Path) -> [Plot; 2] {
+    let of = "sites, checked by five voters";
+    let mut cost = Plot::new("Checking each second, % of a core", of, &SIZES);
+    let mut outage = Plot::new("A tenth of the sites dies, seconds", of, &SIZES);
+    for count in SIZES {
+        progress(&format!("checking {count} sites"));
+        let home = TempDir::new_in(directory).expect("create the members' home");
+        let (sites, mut tasks, mut members) = (Sites::default(), JoinSet::new(), vec![]);
+        for id in 1..=VOTERS {
+            let data = home.path().join(id.to_string());
+            let member = join(id, &data, members.first(), &mut tasks).await;
+            tasks.spawn(steering(&member, &data, &sites).run(CancellationToken::new()));
+            members.push(member);
+        }
+        let mut verdicts = members[0].watch(Space::Steering, "verdict/", Revision::LATEST);
+        members[0]
+            .txn((0..count as u32).fold(Txn::new(), add_site))
+            .await
+            .unwrap();
+        are_judged(&mut verdicts, count, true).await;
+        sleep(SETTLE).await;
+
+        let (began, before) = (Instant::now(), sites.probes.load(Relaxed));
+        cost.add("all five together", percent_of_a_core().await);
+        let each = (sites.probes.load(Relaxed) - before) as f64 / (VOTERS * count) as f64;
+        assert!(
+            each > 0.9 * began.elapsed().as_secs_f64(),
+            "the probes fall behind"
+        );
+
+        let began = Instant::now();
+        sites.dead.store(count as u32 / 10, Relaxed);
+        are_judged(&mut verdicts, count / 10, false).await;
+        outage.add("all of them are judged down", began.elapsed().as_secs_f64());
+        tasks.shutdown().await;
+        for member in members {
+            member.shutdown().await.expect("stop a member");
+        }
+    }
+    [cost, outage]
+}
+
+async fn are_judged(verdicts: &mut Watch, count: u64, up: bool) {
+    for _ in 0..count {
+        let event = timeout(PATIENCE, verdicts.next())
+            .await
+            .expect("a verdict")
+            .unwrap();
+        let verdict: Verdict = decode(&event.key, &event.record.unwrap().value).unwrap();
+        assert_eq!(verdict.up, up);
+    }
+}
+
+fn add_site(txn: Txn, number: u32) -> Txn {
+    let site = json!({
+        "code": format!("s{number}"), "lines": ["default"], "check": {"type": "tcp", "port": 443},
+        "addresses": {"ipv4": [Ipv4Addr::from(FIRST + number)]},
+    });
+    let site: Site = serde_json::from_value(site).unwrap();
+    txn.put(Space::Steering, format!("site/s{number}"), encode(&site))
+}
+
+/// Returns a member when it votes.
+async fn join(id: u64, data: &Path, founder: Option<&Member>, tasks: &mut JoinSet<()>) -> Member {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let options = Options {
+        id: Some(id),
+        advertise: listener.local_addr().unwrap().to_string(),
+        start: founder.map_or(StartMode::Bootstrap, |it| {
+            StartMode::Join(vec![it.advertise().to_owned()])
+        }),
+        ..testing::options(data)
+    };
+    let member = Member::start(options).await.unwrap();
+    let called = member.clone();
+    let router = Router::new().fallback(move |request: Request| async {
+        tokio::spawn(async move {
+            if let Ok(upgraded) = hyper::upgrade::on(request).await {
+                called.serve_peer(TokioIo::new(upgraded)).await;
+            }
+        });
+        (
+            StatusCode::SWITCHING_PROTOCOLS,
+            [("connection", "upgrade"), ("upgrade", PEER_PROTOCOL)],
+        )
+    });
+    tasks.spawn(async { axum::serve(listener, router).await.unwrap() });
+    let votes = async || member.voters().contains(&id).then_some(()).ok_or("not yet");
+    eventually("the member votes", votes).await;
+    member
+}
+
+fn steering(member: &Member, data: &Path, sites: &Sites) -> Arc<Steering> {
+    let ports = Ports {
+        providers: Arc::new(Twins(Twin::of(vec![], 1))),
+        clusters: Arc::new(NoClusters),
+        prober: Box::new(sites.clone()),
+        detector: Detector::new(DetectOptions::default()).unwrap(),
+        sender: Sender::new(SendOptions::default()).unwrap(),
+        data: data.to_owned(),
+    };
+    Steering::new(
+        member.clone(),
+        ports,
+        SteeringOptions::default(),
+        &Registry::new(),
+    )
+    .unwrap()
+}
