@@ -1,6 +1,7 @@
 //! The way from a packet to its response, without sockets.
 
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 use portolan_consensus::documents::encode;
 use portolan_consensus::{Record, Revision};
@@ -9,6 +10,7 @@ use portolan_dns::ZoneName;
 use crate::catalog::Catalog;
 use crate::documents::{ZoneDocument, zone_key};
 use crate::lines::Lines;
+use crate::prepared::Responses;
 use crate::respond::{Knowledge, Response, Transport, respond};
 use crate::serial::Serial;
 use crate::settings::Settings;
@@ -27,17 +29,22 @@ pub fn answer(packet: &[u8], longest: u16) -> Option<Vec<u8>> {
     };
     let mut catalog = Catalog::default();
     catalog.take(&zone_key(&zone).into(), Some(&record)).ok()?;
+    let (catalog, lines, source) = (
+        Arc::new(catalog),
+        Lines::default(),
+        Ipv4Addr::LOCALHOST.into(),
+    );
+    let (mut responses, mut out) = (Responses::default(), Vec::new());
+    let prepared = responses.respond((&catalog, &lines), packet, source, longest, &mut out);
+    if prepared.is_some() {
+        return Some(out);
+    }
     let knowledge = Knowledge {
         catalog: &catalog,
-        lines: &Lines::default(),
+        lines: &lines,
         dice: 0,
     };
-    match respond(
-        &knowledge,
-        packet,
-        Ipv4Addr::LOCALHOST.into(),
-        Transport::Udp { longest },
-    ) {
+    match respond(&knowledge, packet, source, Transport::Udp { longest }) {
         Response::Silence => None,
         Response::Reply(reply) => Some(reply.encode()),
         Response::Transfer(transfer) => Some(transfer.reply.encode()),

@@ -6,7 +6,7 @@
 //!
 //! * `local`, `providers`, `settings`: the provider. `apply` decides the result of a change (pure).
 //! * `documents`, `serial`: the data in the store.
-//! * `follow` → `catalog`, `zone`: the zones in memory, as a series of immutable catalogs.
+//! * `follow` → `catalog`, `zone`, `name_key`: the zones in memory, as a series of immutable catalogs.
 //! * `lines`, `lines_file`, `client`: identify the client and its line.
 //! * `answer` → `respond` → `serve`: from the question to the packet (the first two pure).
 //! * `usual` → `prepared`: the short way for most queries over UDP.
@@ -29,6 +29,7 @@ mod lines;
 mod lines_file;
 mod local;
 mod meter;
+mod name_key;
 mod nameserver;
 mod notify;
 mod options;

@@ -3,14 +3,16 @@
 //! Cloning a zone is cheap and shares its names. The catalog that answers come from is never
 //! modified: a change makes a new one.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use hickory_proto::rr::rdata::{NS, SOA};
 use hickory_proto::rr::{LowerName, Name, RData, Record, RecordType};
 use imbl::OrdMap;
-use portolan_dns::{LineCode, RecordKey, ZoneName};
+use portolan_dns::{LineCode, RecordKey, SetId, ZoneName};
 
 use crate::documents::{SetDocument, ZoneDocument};
+use crate::name_key::NameKey;
 use crate::serial::Serial;
 use crate::wire;
 
@@ -20,7 +22,7 @@ pub(crate) struct Zone {
     /// None while only record sets of the zone have been read. The zone is not served then.
     pub(crate) apex: Option<Arc<Apex>>,
     /// In canonical order (RFC 4034 §6.1), which puts the descendants of a name directly after it.
-    nodes: OrdMap<LowerName, Arc<Node>>,
+    nodes: OrdMap<NameKey, Node>,
 }
 
 /// A zone's SOA and NS.
@@ -38,25 +40,48 @@ pub(crate) struct Apex {
 }
 
 /// The record sets at a name, on all lines.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct Node {
-    sets: Vec<ServedSet>,
+    /// Never empty.
+    sets: Arc<[ServedSet]>,
 }
 
 /// A record set in the form in which it is served.
 #[derive(Debug, Clone)]
 pub(crate) struct ServedSet {
-    key: RecordKey,
     rtype: RecordType,
+    line: LineCode,
+    set_id: SetId,
     ttl: u32,
-    values: Vec<ServedValue>,
+    values: Box<[ServedValue]>,
 }
 
 /// An enabled value.
 #[derive(Debug, Clone)]
 struct ServedValue {
-    data: RData,
+    data: Content,
     weight: Option<u32>,
+}
+
+/// The content of a record. Most are addresses, which take a fraction of the room of an [`RData`].
+#[derive(Debug, Clone)]
+enum Content {
+    Address(IpAddr),
+    Other(Box<RData>),
+}
+
+impl Content {
+    fn new(data: RData) -> Self {
+        data.ip_addr()
+            .map_or_else(|| Self::Other(data.into()), Self::Address)
+    }
+
+    fn rdata(&self) -> RData {
+        match self {
+            Self::Address(address) => (*address).into(),
+            Self::Other(data) => (**data).clone(),
+        }
+    }
 }
 
 /// The result of a search in a zone.
@@ -130,37 +155,40 @@ impl Zone {
         let values: Result<Vec<ServedValue>, String> = enabled
             .map(|value| {
                 Ok(ServedValue {
-                    data: wire::rdata(&key.rtype, &value.content)?,
+                    data: Content::new(wire::rdata(&key.rtype, &value.content)?),
                     weight: value.weight,
                 })
             })
             .collect();
-        let set = ServedSet {
-            key: key.clone(),
+        let values = values?;
+        let set = (!values.is_empty()).then(|| ServedSet {
             rtype,
+            line: key.line.clone(),
+            set_id: key.set_id.clone(),
             ttl: document.ttl,
-            values: values?,
-        };
-        if set.values.is_empty() {
-            return self.remove(key);
-        }
-        let name = LowerName::from(wire::name(key.name.as_str())?);
-        let node = Arc::make_mut(self.nodes.entry(name).or_default());
-        node.sets.retain(|other| other.key != *key);
-        node.sets.push(set);
-        Ok(())
+            // Moved to an allocation of their size: shrinking one may keep its room.
+            values: values.as_slice().into(),
+        });
+        self.replace(key, set)
     }
 
     /// Removes a record set.
     pub(crate) fn remove(&mut self, key: &RecordKey) -> Result<(), String> {
-        let name = LowerName::from(wire::name(key.name.as_str())?);
-        let Some(node) = self.nodes.get_mut(&name) else {
-            return Ok(());
-        };
-        let node = Arc::make_mut(node);
-        node.sets.retain(|set| set.key != *key);
-        if node.sets.is_empty() {
+        self.replace(key, None)
+    }
+
+    fn replace(&mut self, key: &RecordKey, set: Option<ServedSet>) -> Result<(), String> {
+        let name = NameKey::of(&wire::name(key.name.as_str())?);
+        let replaced = (wire::wire_type(&key.rtype), &key.line, &key.set_id);
+        let before = self.nodes.get(&name).map_or(&[][..], |node| &node.sets);
+        let others = before
+            .iter()
+            .filter(|set| (Some(set.rtype), &set.line, &set.set_id) != replaced);
+        let sets: Arc<[ServedSet]> = others.cloned().chain(set).collect();
+        if sets.is_empty() {
             self.nodes.remove(&name);
+        } else {
+            self.nodes.insert(name, Node { sets });
         }
         Ok(())
     }
@@ -170,37 +198,28 @@ impl Zone {
         self.apex.is_none() && self.nodes.is_empty()
     }
 
-    /// Whether the name or a name below it has record sets. In both cases the name exists (RFC 4592
-    /// §2.2.2).
-    fn exists(&self, name: &LowerName) -> bool {
-        self.nodes
-            .range(name.clone()..)
-            .next()
-            .is_some_and(|(next, _)| name.zone_of(next))
-    }
-
     /// The record sets at a name.
     pub(crate) fn node(&self, name: &LowerName) -> Option<&Node> {
-        self.nodes.get(name).map(Arc::as_ref)
+        self.nodes.get(&NameKey::of(name))
     }
 
     /// Searches for a name from the apex down (RFC 1034 §4.3.2). A query for DS is answered by the
     /// parent's side of a delegation.
     pub(crate) fn find(&self, apex: &Apex, name: &LowerName, rtype: RecordType) -> Found<'_> {
-        let labels = name.iter().count();
-        let mut encloser = apex.origin.clone();
-        for depth in apex.origin.iter().count() + 1..=labels {
-            let at = LowerName::from(name.trim_to(depth));
-            if !self.exists(&at) {
-                return self.wildcard_below(&encloser);
-            }
-            let parents_side = rtype == RecordType::DS && depth == labels;
-            match self.node(&at) {
-                Some(node) if node.is_cut() && !parents_side => return Found::Cut(at, node),
-                _ => encloser = at,
+        let key = NameKey::of(name);
+        let above = |depth| LowerName::from(name.trim_to(depth));
+        for (depth, at) in (1..).zip(key.lineage()).skip(apex.origin.iter().count()) {
+            // A name exists if it or a name below it has record sets (RFC 4592 §2.2.2).
+            let next = self.nodes.get_next(&at);
+            let Some((next, node)) = next.filter(|(next, _)| at.contains(next)) else {
+                return self.wildcard_below(&above(depth - 1));
+            };
+            let parents_side = rtype == RecordType::DS && at == key;
+            if *next == at && node.is_cut() && !parents_side {
+                return Found::Cut(above(depth), node);
             }
         }
-        self.node(name).map_or(Found::Empty, Found::Node)
+        self.nodes.get(&key).map_or(Found::Empty, Found::Node)
     }
 
     /// Finds the wildcard for a missing name below its closest encloser (RFC 4592 §3.3.1).
@@ -218,7 +237,7 @@ impl Zone {
     pub(crate) fn default_line(&self) -> impl Iterator<Item = Record> {
         let line = LineCode::default_line();
         self.nodes.iter().flat_map(move |(name, node)| {
-            let name = Name::from(name);
+            let name = name.name();
             let types = node.types(&line);
             let sets = types.into_iter().filter_map(|rtype| node.get(&line, rtype));
             sets.flat_map(|set| set.all(&name)).collect::<Vec<_>>()
@@ -233,7 +252,7 @@ impl Node {
 
     /// Whether clients on different lines may see different record sets here.
     pub(crate) fn differs_by_line(&self) -> bool {
-        self.sets.iter().any(|set| !set.key.line.is_default())
+        self.sets.iter().any(|set| !set.line.is_default())
     }
 
     /// The types that a client on `line` sees, in order.
@@ -242,7 +261,7 @@ impl Node {
     /// client sees a CNAME beside other records: if lines conflict, the client's own line wins.
     pub(crate) fn types(&self, line: &LineCode) -> Vec<RecordType> {
         let of = |wanted: &LineCode| -> Vec<RecordType> {
-            let sets = self.sets.iter().filter(|set| set.key.line == *wanted);
+            let sets = self.sets.iter().filter(|set| set.line == *wanted);
             sets.map(|set| set.rtype).collect()
         };
         let mut types = of(line);
@@ -263,7 +282,7 @@ impl Node {
         }
         let of = |wanted: &LineCode| -> Vec<&ServedSet> {
             let sets = self.sets.iter().filter(|set| set.rtype == rtype);
-            sets.filter(|set| set.key.line == *wanted).collect()
+            sets.filter(|set| set.line == *wanted).collect()
         };
         let own = of(line);
         let sets = match own.is_empty() {
@@ -290,8 +309,9 @@ impl View<'_> {
     pub(crate) fn all(&self, owner: &Name) -> Vec<Record> {
         let mut records: Vec<Record> = Vec::with_capacity(self.values.len());
         for value in &self.values {
-            if !records.iter().any(|record| record.data == value.data) {
-                records.push(self.record(owner, value));
+            let record = self.record(owner, value);
+            if !records.iter().any(|other| other.data == record.data) {
+                records.push(record);
             }
         }
         records
@@ -324,6 +344,6 @@ impl View<'_> {
     }
 
     fn record(&self, owner: &Name, value: &ServedValue) -> Record {
-        Record::from_rdata(owner.clone(), self.ttl, value.data.clone())
+        Record::from_rdata(owner.clone(), self.ttl, value.data.rdata())
     }
 }

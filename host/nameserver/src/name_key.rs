@@ -1,0 +1,86 @@
+//! Names as keys of an ordered map.
+
+use hickory_proto::rr::Name;
+use smol_str::{SmolStr, SmolStrBuilder};
+
+/// Ends each label. It is less than any character in one.
+const END: char = '\0';
+/// Goes before the octets 0 and 1, which are written as 1 and 2.
+const ESCAPE: char = '\u{1}';
+
+/// A name's labels from the root down, in lower case. Keys compare as texts do, which is the canonical order of names
+/// (RFC 4034 §6.1), and the key of a name begins with those of its ancestors. Short ones need no allocation.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct NameKey(SmolStr);
+
+impl NameKey {
+    pub(crate) fn of(name: &Name) -> Self {
+        let mut key = SmolStrBuilder::new();
+        for label in name.iter().rev() {
+            for octet in label {
+                if *octet <= ESCAPE as u8 {
+                    key.push(ESCAPE);
+                    key.push(char::from(octet + 1));
+                } else {
+                    key.push(char::from(octet.to_ascii_lowercase()));
+                }
+            }
+            key.push(END);
+        }
+        Self(key.finish())
+    }
+
+    /// The keys of the names from the top-level domain down to this name.
+    pub(crate) fn lineage(&self) -> impl Iterator<Item = Self> {
+        let ends = self.0.match_indices(END);
+        ends.map(|(at, _)| Self(self.0[..=at].into()))
+    }
+
+    /// Whether the other name is this one, or below it.
+    pub(crate) fn contains(&self, other: &Self) -> bool {
+        other.0.starts_with(self.0.as_str())
+    }
+
+    /// The name again.
+    pub(crate) fn name(&self) -> Name {
+        let labels = self.0.split_terminator(END).rev().map(|label| {
+            let (mut characters, mut octets) = (label.chars(), Vec::new());
+            while let Some(character) = characters.next() {
+                octets.push(match character {
+                    ESCAPE => characters.next().map_or(0, |it| it as u8 - 1),
+                    other => other as u8,
+                });
+            }
+            octets
+        });
+        // They were the labels of a name.
+        Name::from_labels(labels).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use proptest::sample::select;
+
+    use super::*;
+
+    /// Of few octets, so that names often begin alike.
+    fn name() -> impl Strategy<Value = Name> {
+        let octet = select(vec![0, 1, 2, b'.', b'A', b'a', 0xc1, 0xe1]);
+        vec(vec(octet, 1..3), 0..4).prop_map(|labels| Name::from_labels(labels).unwrap())
+    }
+
+    proptest! {
+        #[test]
+        fn keys_are_related_as_their_names_are(one in name(), other in name()) {
+            let (key, others_key) = (NameKey::of(&one), NameKey::of(&other));
+            prop_assert_eq!(key.cmp(&others_key), one.cmp(&other));
+            prop_assert_eq!(key.contains(&others_key), one.zone_of(&other));
+            prop_assert_eq!(&key.name(), &one);
+            let ancestors = (1..=one.iter().count()).map(|depth| NameKey::of(&one.trim_to(depth)));
+            prop_assert!(key.lineage().eq(ancestors));
+        }
+    }
+}
