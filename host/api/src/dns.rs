@@ -28,6 +28,7 @@ use crate::identity::Client;
 use crate::json::{self, Json};
 use crate::params::{Expected, Force, Names, Params};
 use crate::replies::{Accepted, Document};
+use crate::streamed::Streamed;
 use crate::{ApiError, ApiState};
 
 type Shared = State<Arc<ApiState>>;
@@ -250,10 +251,9 @@ pub(crate) async fn apply(
 pub(crate) async fn plan(
     State(state): Shared,
     Params(OneZone { zone }): Params<OneZone>,
-) -> Result<Json<Plans>, ApiError> {
-    Ok(Json(Plans {
-        zones: state.steering.plan(zone.as_deref()).await?,
-    }))
+) -> Result<Streamed<Plans>, ApiError> {
+    let zones = state.steering.plans(zone.as_deref()).await?;
+    Ok(Streamed::list("zones", zones))
 }
 
 /// `GET /api/v1/dns/status`

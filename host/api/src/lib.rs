@@ -45,6 +45,7 @@ mod snapshot;
 mod sse;
 mod state;
 mod status;
+mod streamed;
 mod tls;
 mod trouble;
 mod upload;

@@ -3,16 +3,23 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use futures_util::future::join_all;
+use futures_util::FutureExt as _;
+use futures_util::stream::{self, BoxStream, StreamExt as _};
 use portolan_consensus::Consistency;
 use portolan_dns::{ActionKind, BindingName, Plan, RecordData, RecordKey, Refusal, ZoneName};
 use schemars::JsonSchema;
 use serde::Serialize;
+use tokio_util::task::AbortOnDropHandle;
+use tracing::{Instrument as _, Span};
 
 use crate::error::SteeringError;
 use crate::input::zone_name;
 use crate::scope::Scope;
 use crate::steering::Steering;
+use crate::survey::ended_abnormally;
+
+/// How many zones are planned before the caller has taken the first of them.
+const AHEAD: usize = 128;
 
 /// The plan of one zone, as `GET /api/v1/dns/plan` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -63,35 +70,48 @@ pub struct RefusalView {
 }
 
 impl Steering {
-    /// The plan for one zone or for all. It reads and decides, but changes nothing. Any member can do this.
-    /// Zones are read in parallel, each binding's at its own rate.
+    /// The plan for one zone or for all, in the order of their names. It reads and decides, but changes nothing. Any
+    /// member can do this. Zones are read in parallel, each binding's at its own rate, and only a little ahead of the
+    /// caller.
+    pub async fn plans(
+        self: &Arc<Self>,
+        zone: Option<&str>,
+    ) -> Result<BoxStream<'static, PlanView>, SteeringError> {
+        if let Some(zone) = zone {
+            let zone = zone_name(zone)?;
+            let survey = self.survey(&zone, Scope::Zone, Consistency::Linearizable);
+            return Ok(stream::iter([survey.await?.plan.into()]).boxed());
+        }
+        let zones = self.wanted_zones(Consistency::Linearizable).await?;
+        let (steering, span) = (Arc::clone(self), Span::current());
+        let plans = stream::iter(zones).map(move |zone| {
+            // A task of its own: it uses another core, and frees its slot however slowly the caller reads.
+            let plan = Arc::clone(&steering).plan_of(zone.clone());
+            let task = AbortOnDropHandle::new(tokio::spawn(plan.instrument(span.clone())));
+            // A problem in one zone does not hide the plans of the others.
+            task.map(|ended| {
+                let plan = ended.unwrap_or_else(|error| Err(ended_abnormally(&error)));
+                plan.unwrap_or_else(|error| PlanView::failed(zone, &error))
+            })
+        });
+        Ok(plans.buffered(AHEAD).boxed())
+    }
+
+    /// All [`plans`](Self::plans) at once.
     pub async fn plan(
         self: &Arc<Self>,
         zone: Option<&str>,
     ) -> Result<Vec<PlanView>, SteeringError> {
-        if let Some(zone) = zone {
-            let zone = zone_name(zone)?;
-            let survey = self.survey(&zone, Scope::Zone, Consistency::Linearizable);
-            let survey = survey.await?;
-            return Ok(vec![survey.plan.into()]);
-        }
-        let zones = self.wanted_zones(Consistency::Linearizable).await?;
-        let plans = zones.into_iter().map(|zone| async {
-            // A problem in one zone does not hide the plans of the others.
-            match self.plan_of(&zone).await {
-                Ok(plan) => plan.into(),
-                Err(error) => PlanView::failed(zone, &error),
-            }
-        });
-        Ok(join_all(plans).await)
+        Ok(self.plans(zone).await?.collect().await)
     }
 
     /// The plan of a zone, as soon as there is a slot in its binding's queue.
-    async fn plan_of(self: &Arc<Self>, zone: &ZoneName) -> Result<Plan, SteeringError> {
-        let (binding, _) = self.queue_of(zone).await?;
+    async fn plan_of(self: Arc<Self>, zone: ZoneName) -> Result<PlanView, SteeringError> {
+        let (binding, _) = self.queue_of(&zone).await?;
         let queue = self.queue(&binding);
         let _room = queue.look().await;
-        Ok(self.survey_apart(zone, Scope::Zone).await?.plan)
+        let survey = self.survey(&zone, Scope::Zone, Consistency::Stale);
+        Ok(survey.await?.plan.into())
     }
 }
 

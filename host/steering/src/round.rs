@@ -12,10 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use portolan_consensus::{Error, now_ms};
+use portolan_consensus::{Consistency, Error, now_ms};
 use portolan_dns::{Action, ActionKind, DnsProvider as _, RecordKey, ZoneName};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument as _;
 
 use self::outcome::is_made;
 use crate::binding_queue::{Postponed, backoff, concerns_all};
@@ -23,7 +25,7 @@ use crate::error::SteeringError;
 use crate::scope::Scope;
 use crate::status::{Trouble, TroubleKind, ZoneState};
 use crate::steering::Steering;
-use crate::survey::Survey;
+use crate::survey::{Survey, ended_abnormally};
 use crate::zone_memory::ZoneMemory;
 
 /// How often a round reads the zone again because the zone or its documents have changed meanwhile.
@@ -187,11 +189,13 @@ impl Steering {
         let (steering, zone) = (Arc::clone(self), zone.clone());
         async move {
             let began = Instant::now();
-            let survey = steering.survey_apart(&zone, scope.clone()).await;
+            let part = scope.clone();
+            let look = async move { steering.survey(&zone, part, Consistency::Stale).await };
+            let survey = AbortOnDropHandle::new(tokio::spawn(look.in_current_span())).await;
             Look {
                 scope,
                 began,
-                survey,
+                survey: survey.unwrap_or_else(|error| Err(ended_abnormally(&error))),
             }
         }
     }

@@ -12,8 +12,7 @@ use portolan_dns::{
     Refusal, ServiceName, Situation, ZoneName, decide, normalize, observe,
 };
 use portolan_lines::{Composed, Served, Target, compose};
-use tokio_util::task::AbortOnDropHandle;
-use tracing::Instrument as _;
+use tokio::task::JoinError;
 
 use crate::books::Books;
 use crate::documents::{
@@ -95,6 +94,11 @@ fn revisions<P: Piece>(pieces: &Pieces<P>) -> HashMap<DomainName, Revision> {
     names
         .map(|name| (name.clone(), pieces.revision(name)))
         .collect()
+}
+
+/// The error of a survey whose task has panicked.
+pub(crate) fn ended_abnormally(error: &JoinError) -> SteeringError {
+    SteeringError::Unavailable(format!("reading the zone ended abnormally: {error}"))
 }
 
 impl Steering {
@@ -194,20 +198,6 @@ impl Steering {
             basis,
             leave,
         })
-    }
-
-    /// A [`survey`](Self::survey) in a task of its own, so that several use several cores.
-    pub(crate) async fn survey_apart(
-        self: &Arc<Self>,
-        zone: &ZoneName,
-        scope: Scope,
-    ) -> Result<Survey, SteeringError> {
-        let (steering, zone) = (Arc::clone(self), zone.clone());
-        let survey = async move { steering.survey(&zone, scope, Consistency::Stale).await };
-        let task = AbortOnDropHandle::new(tokio::spawn(survey.in_current_span()));
-        task.await.map_err(|error| {
-            SteeringError::Unavailable(format!("reading the zone ended abnormally: {error}"))
-        })?
     }
 
     /// Fails if nobody ever set desired records for the zone. An empty list of them is a document too.

@@ -1,0 +1,96 @@
+//! A long list in JSON that is sent while its items are made, so that it is never in memory as a whole.
+
+use std::io;
+use std::marker::PhantomData;
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use futures_util::{Stream, StreamExt as _, stream};
+use http::StatusCode;
+use schemars::JsonSchema;
+use serde::Serialize;
+use tokio::runtime::Handle;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::answer::raw;
+use crate::openapi::{Operation, Reply};
+
+/// 200, with the JSON of a `T`: an object whose only field is a list.
+pub(crate) struct Streamed<T>(Body, PhantomData<T>);
+
+impl<T> Streamed<T> {
+    /// Items are made and encoded on the caller's runtime, as fast as the client reads them. If that fails, the
+    /// connection breaks: a client cannot take a part of the list for all of it.
+    pub(crate) fn list(
+        field: &str,
+        items: impl Stream<Item: Serialize> + Send + Unpin + 'static,
+    ) -> Self {
+        let runtime = Handle::current();
+        let head = format!("{{\"{field}\":[").into_bytes();
+        let pieces = stream::try_unfold(Some((items, "")), move |rest| {
+            let piece = AbortOnDropHandle::new(runtime.spawn(next_piece(rest)));
+            async { piece.await? }
+        });
+        let body = Body::from_stream(stream::iter([Ok(head)]).chain(pieces));
+        Self(body, PhantomData)
+    }
+}
+
+/// The items that are left, and what goes before the next one. None after the end of the list.
+type Rest<S> = Option<(S, &'static str)>;
+
+async fn next_piece<S>(rest: Rest<S>) -> io::Result<Option<(Vec<u8>, Rest<S>)>>
+where
+    S: Stream<Item: Serialize> + Unpin,
+{
+    let Some((mut items, separator)) = rest else {
+        return Ok(None);
+    };
+    let Some(item) = items.next().await else {
+        return Ok(Some((b"]}\n".to_vec(), None)));
+    };
+    let mut piece = separator.as_bytes().to_vec();
+    serde_json::to_writer(&mut piece, &item)?;
+    Ok(Some((piece, Some((items, ",")))))
+}
+
+impl<T> IntoResponse for Streamed<T> {
+    fn into_response(self) -> Response {
+        raw(StatusCode::OK, self.0)
+    }
+}
+
+impl<T: JsonSchema> Reply for Streamed<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.answers::<T>(200);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::BodyExt as _;
+
+    use super::*;
+
+    fn body(items: impl Iterator<Item = u32> + Send + 'static) -> Body {
+        Streamed::<()>::list("all", stream::iter(items)).0
+    }
+
+    #[tokio::test]
+    async fn a_list_of_any_length_is_json() {
+        for (count, json) in [(0, "[]"), (1, "[0]"), (3, "[0,1,2]")] {
+            let bytes = body(0..count).collect().await.unwrap().to_bytes();
+            assert_eq!(bytes, format!("{{\"all\":{json}}}\n"));
+        }
+    }
+
+    #[tokio::test]
+    async fn items_are_made_when_they_are_read_and_a_failure_does_not_end_the_list() {
+        let mut body = body((0..3).inspect(|item| assert!(*item < 1, "on purpose")));
+        for piece in ["{\"all\":[", "0"] {
+            let frame = body.frame().await.unwrap().unwrap();
+            assert_eq!(frame.into_data().unwrap(), piece);
+        }
+        assert!(body.frame().await.unwrap().is_err());
+    }
+}
