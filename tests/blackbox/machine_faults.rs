@@ -1,7 +1,8 @@
 //! An error of the machine is not taken for damaged data: a member ends and says why, and starts again once
 //! the machine allows it.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -193,5 +194,35 @@ async fn a_member_whose_directory_is_gone_is_not_ready() {
     })
     .await;
     fs::rename(&elsewhere, &data).unwrap();
+    member.ready().await;
+}
+
+#[tokio::test]
+async fn a_member_answers_while_it_waits_for_its_data() {
+    let home = TempDir::new().unwrap();
+    let mut member = Daemon::new(home.path(), 1).variable("PORTOLAN_STORE_THREADS", "1");
+    member.start_ready().await;
+    member.stop().await;
+    // Reading a pipe takes until its writer closes it.
+    let slow = member.data().join("log.json");
+    let content = fs::read(&slow).unwrap();
+    fs::remove_file(&slow).unwrap();
+    assert!(
+        Command::new("mkfifo")
+            .arg(&slow)
+            .status()
+            .unwrap()
+            .success()
+    );
+
+    member.start();
+    // It opens when the member has begun to read.
+    let mut pipe = File::options().write(true).open(&slow).unwrap();
+    assert_eq!(member.client().get("/healthz").await.status, 200);
+    let reply = member.client().get("/api/v1/status").await;
+    assert_eq!(reply.json()["error"]["code"], "starting");
+
+    pipe.write_all(&content).unwrap();
+    drop(pipe);
     member.ready().await;
 }

@@ -67,6 +67,7 @@ mod tls;
 mod unsound;
 mod versions;
 mod voters;
+mod within;
 mod workers;
 mod write_gate;
 
@@ -102,4 +103,5 @@ pub use tls::credentials::{Tls, TlsOptions};
 pub use tls::error::TrustError;
 pub use tls::view::{AuthorityView, CertificateView, TlsView};
 pub use versions::{FEATURES, Versions};
+pub use within::within;
 pub use workers::{Worker, WorkerFailure, WorkerView};

@@ -15,7 +15,7 @@ use portolan_api::{
     register_process, router, serve, watch_troubles,
 };
 use portolan_backup::Backups;
-use portolan_consensus::{Member, Options, StartMode, Tls, holds_member};
+use portolan_consensus::{Member, Options, StartMode, Tls, holds_member, within};
 use portolan_engine::Engines;
 use portolan_health::{Detector, Prober};
 use portolan_keyring::Keyring;
@@ -56,7 +56,7 @@ pub struct Daemon {
 
 impl Daemon {
     /// Binds the listener. All parts register their metrics in `registry`. `store` is the
-    /// [`store_runtime`](crate::store_runtime).
+    /// [runtime of the store](crate::runtimes::store).
     pub async fn from_config(
         config: Config,
         registry: Registry,
@@ -66,8 +66,8 @@ impl Daemon {
             address: config.listen,
             source,
         };
-        let listener = run_on(&store, TcpListener::bind(config.listen))
-            .await?
+        let listener = within(&store, TcpListener::bind(config.listen))
+            .await
             .map_err(listen)?;
         let address = listener.local_addr().map_err(listen)?;
         Ok(Self {
@@ -171,15 +171,6 @@ impl Daemon {
     }
 }
 
-/// Runs `work` on a runtime, which thereby gets its sockets and its tasks.
-async fn run_on<T: Send + 'static>(
-    runtime: &Handle,
-    work: impl Future<Output = T> + Send + 'static,
-) -> Result<T, DaemonError> {
-    let task = AbortOnDropHandle::new(runtime.spawn(work));
-    task.await.map_err(|_| DaemonError::Panicked)
-}
-
 /// Returns when one of the daemon's parts has panicked. A daemon that went on without that part would look
 /// healthy and do half of its work.
 async fn one_panics(parts: &mut JoinSet<()>) {
@@ -229,7 +220,8 @@ async fn start(
         tls,
         registry: registry.clone(),
     });
-    let member = run_on(store, member).await??;
+    // Loading blocks this thread, while those of the store answer that the daemon is starting.
+    let member = within(store, Box::pin(member)).await?;
     let access = Access::new(member.clone(), config.access, lets_all_in, own_data.clone())?;
     let sandbox = Sandbox::with_compiler(sandbox, &registry, plugins::compiler())?;
     let signers = Signers {

@@ -5,8 +5,7 @@
 //! flags > PORTOLAN_* > file > defaults ──> Config ──> Daemon::from_config ──> Daemon::run
 //! ```
 
-#![forbid(unsafe_code)]
-
+mod allocator;
 pub mod cli;
 mod cluster_nodes;
 pub mod config;
@@ -24,11 +23,11 @@ mod plugin_users;
 mod plugins;
 mod recover;
 mod restore;
+pub mod runtimes;
 mod sealed;
 mod signals;
 mod signing;
 mod source;
-pub mod store_runtime;
 mod systemd;
 pub mod telemetry;
 

@@ -13,7 +13,7 @@ use clap_complete::{Shell, generate};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use portolan::cli::{Command, ConfigCommand, Options};
 use portolan::{
-    Cli, ConfigError, Daemon, DaemonError, Signals, config, panics, store_runtime, telemetry,
+    Cli, ConfigError, Daemon, DaemonError, Signals, config, panics, runtimes, telemetry,
 };
 use portolan_client::ClientError;
 use portolan_trace::Export;
@@ -119,11 +119,8 @@ fn serve(options: &Options) -> anyhow::Result<()> {
     let registry = Registry::new();
     panics::install(&registry)?;
 
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")?;
-    let store = store_runtime::start(loaded.config.store_threads)
+    let runtime = runtimes::work().context("cannot start the runtime")?;
+    let store = runtimes::store(loaded.config.store_threads)
         .context("cannot start the threads of the store")?;
     let outcome = runtime.block_on(async {
         let signals = Signals::new().context("cannot install the signal handlers")?;

@@ -56,14 +56,15 @@ impl Ring {
 
     fn push(&mut self, event: Event) {
         self.bytes += event_bytes(&event);
-        self.events.push_back(event);
-        while (self.events.len() > MAX_EVENTS || self.bytes > MAX_BYTES)
+        // Room is made first: one event too many would double the ring.
+        while (self.events.len() >= MAX_EVENTS || self.bytes > MAX_BYTES)
             && let Some(dropped) = self.events.pop_front()
         {
             self.bytes -= event_bytes(&dropped);
             self.first += 1;
             self.complete_after = dropped.revision;
         }
+        self.events.push_back(event);
     }
 }
 

@@ -25,6 +25,7 @@ use crate::error::Error;
 use crate::group::Group;
 use crate::telemetry::Telemetry;
 use crate::tls::credentials::Tls;
+use crate::within::within;
 
 /// A member that does not accept a connection within this time counts as down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -156,12 +157,9 @@ impl Link {
             if let Some(connection) = slot.as_ref().filter(usable) {
                 return Ok(connection.clone());
             }
-            let mut opening = Box::pin(self.open(deadline));
-            let opened = std::future::poll_fn(|context| {
-                let _entered = self.runtime.as_ref().map(Handle::enter);
-                opening.as_mut().poll(context)
-            });
-            let connection = opened.await?;
+            let runtime = self.runtime.clone().unwrap_or_else(Handle::current);
+            // Boxed, because every request has room for this future.
+            let connection = within(&runtime, Box::pin(self.open(deadline))).await?;
             *slot = Some(connection.clone());
             Ok::<_, String>(connection)
         };

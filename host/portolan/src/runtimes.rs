@@ -1,0 +1,45 @@
+//! The daemon's threads.
+//!
+//! The store has a runtime of its own. So a large plan or a hundred thousand probes delay no heartbeat, and a write is
+//! passed between few threads.
+
+use std::io;
+use std::thread::available_parallelism;
+
+use tokio::runtime::{Builder, Runtime};
+
+use crate::allocator::release_free_memory;
+
+/// Starts the threads of the listener, of Raft and of the users' keys. 0 stands for half of the cores: the log's thread
+/// and the kernel work beside them.
+///
+/// # Errors
+/// When the system starts no thread.
+pub fn store(threads: usize) -> io::Result<Runtime> {
+    let threads = match threads {
+        0 => cores().div_ceil(2),
+        some => some.min(cores()),
+    };
+    start("store", threads)
+}
+
+/// Starts the threads of all other work, one for each core.
+///
+/// # Errors
+/// When the system starts no thread.
+pub fn work() -> io::Result<Runtime> {
+    start("work", cores())
+}
+
+fn cores() -> usize {
+    available_parallelism().map_or(1, usize::from)
+}
+
+fn start(name: &str, threads: usize) -> io::Result<Runtime> {
+    Builder::new_multi_thread()
+        .worker_threads(threads)
+        .thread_name(name)
+        .on_thread_park(release_free_memory)
+        .enable_all()
+        .build()
+}
