@@ -18,18 +18,39 @@ impl Member {
         let Some(heard) = heard.filter(|_| leadership.leader == Some(caller)) else {
             return;
         };
-        // One voter after the other, so that they do not split the vote.
-        let ahead = self
-            .voters()
-            .into_iter()
-            .filter(|id| *id < self.id() && *id != caller);
-        let (heartbeat_ms, (_, lease_ms)) = self.timing();
-        let turn_ms = heartbeat_ms / 10 + ahead.count() as u64 * heartbeat_ms / 2;
-        let turn = sleep_until(heard + Duration::from_millis(lease_ms + turn_ms));
+        let turn = sleep_until(heard + turn(self.id(), &self.voters(), caller, self.timing()));
         let waited = self.0.stop.run_until_cancelled(turn).await;
         if waited.is_some() && known() == before && self.may_vote() {
             // An error means that the core has ended, which is reported elsewhere.
             let _ = self.raft().trigger().elect(true).await;
         }
+    }
+}
+
+/// How long after the leader's last message a voter stands: when the lease has ended, and one voter after the other, so
+/// that they do not split the vote.
+fn turn(
+    id: MemberId,
+    voters: &[MemberId],
+    leader: MemberId,
+    (heartbeat_ms, (_, lease_ms)): (u64, (u64, u64)),
+) -> Duration {
+    let ahead = voters
+        .iter()
+        .filter(|it| **it < id && **it != leader)
+        .count() as u64;
+    Duration::from_millis(lease_ms + heartbeat_ms / 10 + ahead * heartbeat_ms / 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::RaftOptions;
+
+    #[test]
+    fn voters_stand_one_by_one_after_the_lease() {
+        let (voters, timing) = ([1, 2, 3, 5, 8], RaftOptions::default().timing());
+        let turns = [1, 3, 5, 8].map(|id| turn(id, &voters, 2, timing).as_millis());
+        assert_eq!(turns, [360, 410, 460, 510]);
     }
 }

@@ -383,3 +383,31 @@ async fn an_old_copy_is_refused_while_the_leader_remembers_what_its_member_confi
         node.stop().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_connections_break_and_who_calls_again_is_not_challenged() {
+    const LEASE_MS: u64 = 2_000;
+    let raft = RaftOptions {
+        election_ms: Some((LEASE_MS - 100, LEASE_MS)),
+        ..RaftOptions::default()
+    };
+    let (nodes, _dirs) = trio(raft).await;
+    nodes[1].put("k", "before").await;
+    let elections = || {
+        let of = |node: &Node| {
+            let leadership = *node.member.leadership().borrow();
+            (leadership, node.asked_peers("pre-vote"))
+        };
+        Vec::from_iter(nodes.iter().map(of))
+    };
+    nodes[2].get("k").await;
+    let before = elections();
+
+    nodes[1..].iter().for_each(Node::hang_up);
+    tokio::time::sleep(Duration::from_millis(LEASE_MS + 500)).await;
+    nodes[2].put("k", "after").await;
+    assert_eq!(elections(), before);
+    for node in nodes {
+        node.stop().await;
+    }
+}

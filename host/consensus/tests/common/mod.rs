@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,7 +18,9 @@ use portolan_consensus::{
     StartMode, Tls, Txn,
 };
 use tempfile::TempDir;
+use tokio::io::{copy_bidirectional, duplex};
 use tokio::net::TcpListener;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 /// A member and the listener that other members reach it at.
@@ -25,6 +28,7 @@ pub struct Node {
     pub member: Member,
     registry: prometheus::Registry,
     listener: JoinHandle<()>,
+    hang_up: Arc<Notify>,
 }
 
 impl Node {
@@ -47,12 +51,19 @@ impl Node {
             registry: registry.clone(),
         };
         let member = Member::start(options).await?;
-        let listener = tokio::spawn(listen(listener, member.clone()));
+        let hang_up = Arc::new(Notify::new());
+        let listener = tokio::spawn(listen(listener, member.clone(), hang_up.clone()));
         Ok(Self {
             member,
             registry,
             listener,
+            hang_up,
         })
+    }
+
+    /// Ends the connections that other members have opened to it. They can open new ones.
+    pub fn hang_up(&self) {
+        self.hang_up.notify_waiters();
     }
 
     pub async fn stop(self) {
@@ -132,10 +143,17 @@ pub async fn metric_above(node: &Node, name: &str, index: u64) {
 }
 
 /// Answers upgrades at the peers' path, as the daemon's listener does.
-async fn listen(listener: TcpListener, member: Member) {
+async fn listen(listener: TcpListener, member: Member, hang_up: Arc<Notify>) {
     loop {
-        let (stream, _) = listener.accept().await.unwrap();
-        let member = member.clone();
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let (member, hang_up) = (member.clone(), hang_up.clone());
+        let (ours, mut theirs) = duplex(64 << 10);
+        tokio::spawn(async move {
+            tokio::select! {
+                _ = copy_bidirectional(&mut stream, &mut theirs) => {}
+                () = hang_up.notified() => {}
+            }
+        });
         let service = service_fn(move |mut request| {
             let member = member.clone();
             async move {
@@ -153,7 +171,7 @@ async fn listen(listener: TcpListener, member: Member) {
             }
         });
         let connection = hyper::server::conn::http1::Builder::new()
-            .serve_connection(TokioIo::new(stream), service)
+            .serve_connection(TokioIo::new(ours), service)
             .with_upgrades();
         tokio::spawn(connection);
     }
