@@ -98,11 +98,12 @@ faults:
 	PORTOLAN_FAULTS_SECONDS=$(or $(SECONDS),600) PORTOLAN_FAULTS_SEED=$(SEED) \
 	  cargo test --workspace --test faults -- --nocapture whatever_happens
 
-## Compare with etcd in the same run: a table, and target/bench/etcd.json. `BENCH=steer make bench` measures
-## that part alone: write, read, secure, probe, steer, move, vendor, large, query, plugin, watch or growth.
+## Compare with etcd and others in the same run: goals.md, growth.svg and etcd.json in target/bench. `BENCH=steer,idle`
+## measures these parts alone: write, read, secure, probe, steer, move, vendor, large, query, plugin, watch, growth
+## or idle. `BENCH=pause` takes an hour, and runs only on request.
 bench: packages plugins
 	cargo build --release --workspace --bin portolan --bin bench
-ifneq ($(filter plugin,$(or $(BENCH),plugin)),)
+ifneq ($(findstring plugin,$(or $(BENCH),plugin)),)
 	cargo build --target $(WASM) --profile plugin -p portolan-sandbox-guest
 	@mkdir -p target/examples; cd target/examples; for language in rust c js js-fetch python; do \
 	  [ -d $$language ] || ../release/portolan plugin new --lang $$language $$language; \

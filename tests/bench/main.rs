@@ -97,6 +97,9 @@ struct Arguments {
     /// How long `pause` goes on.
     #[arg(long, default_value_t = 60)]
     minutes: u64,
+    /// How long each writer of `pause` waits between two writes.
+    #[arg(long, default_value_t = 0)]
+    rest_ms: u64,
     /// Where data and the results go.
     #[arg(long, default_value = "target/bench")]
     output: PathBuf,
@@ -216,7 +219,7 @@ async fn main() {
         others.extend(idle::measure(&directory).await);
     }
     if arguments.operations.contains(&Operation::Pause) {
-        others.push(pauses::measure(&directory, arguments.minutes).await);
+        others.push(pauses::measure(&directory, &arguments).await);
     }
 
     let mut systems = vec![];

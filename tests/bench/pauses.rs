@@ -6,17 +6,16 @@ use std::time::{Duration, Instant};
 use portolan_tests::{Cluster, Connection, Endpoint, Setup};
 use serde_json::json;
 use tokio::task::JoinSet;
-use tokio::time::{interval, sleep};
+use tokio::time::sleep;
 
-use crate::progress;
 use crate::verdict::{Verdict, at_most};
+use crate::{Arguments, progress};
 
 const PAUSE: Duration = Duration::from_millis(100);
 const WRITERS: usize = 16;
-/// Of each writer.
-const WRITE_EVERY: Duration = Duration::from_millis(50);
 
-pub(crate) async fn measure(directory: &Path, minutes: u64) -> Verdict {
+pub(crate) async fn measure(directory: &Path, arguments: &Arguments) -> Verdict {
+    let (minutes, rest) = (arguments.minutes, Duration::from_millis(arguments.rest_ms));
     let setup = Setup {
         below: Some(directory.to_owned()),
         ..Setup::default()
@@ -30,7 +29,7 @@ pub(crate) async fn measure(directory: &Path, minutes: u64) -> Verdict {
     };
     let first = term().await;
     let until = Instant::now() + Duration::from_mins(minutes);
-    let writers = JoinSet::from_iter((0..WRITERS).map(|_| write(leader.endpoint(), until)));
+    let writers = JoinSet::from_iter((0..WRITERS).map(|_| write(leader.endpoint(), rest, until)));
     progress(&format!("pausing members for {minutes} minutes"));
     for member in group
         .members
@@ -49,11 +48,13 @@ pub(crate) async fn measure(directory: &Path, minutes: u64) -> Verdict {
 }
 
 /// Returns the number of acknowledged writes.
-async fn write(leader: Endpoint, until: Instant) -> u64 {
+async fn write(leader: Endpoint, rest: Duration, until: Instant) -> u64 {
     let mut connection = Connection::open(&leader).await.expect("connect");
-    let (mut ticks, mut written) = (interval(WRITE_EVERY), 0);
+    let mut written = 0;
     while Instant::now() < until {
-        ticks.tick().await;
+        if !rest.is_zero() {
+            sleep(rest).await;
+        }
         let put =
             json!({"Put": {"key": rand::random::<u16>().to_string(), "value": "v".repeat(256)}});
         let request = leader.request("POST", "/write", &put.to_string());

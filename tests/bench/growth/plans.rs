@@ -1,23 +1,25 @@
 //! One plan over more and more zones of the provider `local`, whose record sets are in the member's memory, too.
 
 use std::path::Path;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use portolan_tests::{Daemon, Load};
 use serde_json::json;
 use tempfile::TempDir;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::plot::Plot;
 use crate::report::MEBIBYTE;
 use crate::verdict::{Verdict, at_most};
-use crate::{median, progress};
+use crate::{SETTLE, median, progress};
 
 const SIZES: [u64; 3] = [10_000, 100_000, 1_000_000];
 const SETS_PER_ZONE: u64 = 100;
 /// No regular round is to fall into a plan.
 const CONFIG: &str = "[steering]\ninterval_ms = 600000\n";
 const GIVES_UP: Duration = Duration::from_secs(600);
+const SAMPLE_EVERY: Duration = Duration::from_millis(20);
 
 pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [Plot; 2] {
     let of = "record sets in zones of 100";
@@ -31,31 +33,46 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
             .variable("PORTOLAN_LOG_LEVEL", "warn");
         daemon.start_ready().await;
         time.add("created", create(&daemon, sets / SETS_PER_ZONE).await);
-        let mut plans = vec![];
+        sleep(SETTLE).await;
+        let (resident, mut plans) = (daemon.running().resident_bytes() as f64, vec![]);
+        let mut most = resident;
         for _ in 0..3 {
-            let began = Instant::now();
-            let plan = daemon.client().get("/api/v1/dns/plan").await.body;
+            let (began, client) = (Instant::now(), daemon.client());
+            let mut planning = pin!(client.get("/api/v1/dns/plan"));
+            let plan = loop {
+                most = most.max(daemon.running().resident_bytes() as f64);
+                if let Ok(reply) = timeout(SAMPLE_EVERY, &mut planning).await {
+                    break reply.body;
+                }
+            };
             plans.push(began.elapsed().as_secs_f64());
             assert_eq!(plan.matches("as wanted").count() as u64, sets);
         }
-        let (plan, resident) = (
-            median(plans.clone()),
-            daemon.running().resident_bytes() as f64,
-        );
+        let (plan, live) = (median(plans.clone()), live_bytes(&daemon).await);
         time.add("planned", plan);
         memory.add("resident", resident / MEBIBYTE);
+        memory.add("at most, during a plan", most / MEBIBYTE);
+        memory.add("documents in the store", live / MEBIBYTE);
         if sets == SIZES[2] {
+            let each = |what: &str, bytes: f64| {
+                at_most(format!("{what}, bytes a set"), 500.0, bytes / sets as f64)
+            };
             verdicts.extend([
                 at_most(format!("plan of {sets} record sets, s"), 20.0, plan).of_rounds(&plans),
-                at_most(
-                    "memory for each of them, bytes".into(),
-                    500.0,
-                    resident / sets as f64,
-                ),
+                each("memory that this plan adds", most - resident),
+                each("memory of the member that stores and serves them", resident),
             ]);
         }
     }
     [time, memory]
+}
+
+/// The keys and values in the store, with the overhead that it counts for them.
+async fn live_bytes(daemon: &Daemon) -> f64 {
+    let text = daemon.client().get("/metrics").await.body;
+    let mut lines = text.lines();
+    let value = lines.find_map(|line| line.strip_prefix("portolan_store_live_bytes "));
+    value.and_then(|it| it.parse().ok()).expect("the metric")
 }
 
 /// Returns the seconds until all zones have their record sets.
