@@ -51,7 +51,7 @@ pub(crate) enum Report {
 /// All that this member sees.
 pub(crate) struct OwnObservations {
     log: Mutex<Log>,
-    /// Notified when a target has another state.
+    /// Notified when a target that was up or down has another state.
     pub(crate) turned: Notify,
 }
 
@@ -111,7 +111,10 @@ impl OwnObservations {
                 *known = now
             }
             known => {
-                if known.is_none_or(|(_, known)| known.state != now.state) {
+                // First results wait for the leader's next question. If it heard them one by one, the lines of a
+                // new service would go to the site that answers first.
+                let before = known.map_or(TargetState::Unknown, |(_, known)| known.state);
+                if before != TargetState::Unknown && before != now.state {
                     self.turned.notify_one();
                 }
                 cursor.changes += 1;
@@ -176,7 +179,8 @@ impl Heard {
 
 #[cfg(test)]
 mod tests {
-    use TargetState::{Down, Up};
+    use TargetState::{Down, Unknown, Up};
+    use futures_util::FutureExt as _;
 
     use super::*;
 
@@ -215,6 +219,16 @@ mod tests {
         assert_eq!(ask(&own, &mut heard), (1, true, vec![Down]));
         let restarted = OwnObservations::default();
         assert_eq!(ask(&restarted, &mut heard), (0, true, vec![]));
+    }
+
+    #[test]
+    fn the_leader_is_called_for_a_turn_and_not_for_a_first_result() {
+        let own = OwnObservations::default();
+        let calls = [Unknown, Up, Up, Down, Up].map(|state| {
+            see(&own, "a", state);
+            own.turned.notified().now_or_never().is_some()
+        });
+        assert_eq!(calls, [false, false, false, true, true]);
     }
 
     #[test]

@@ -117,7 +117,7 @@ impl Steering {
         }
     }
 
-    /// Calls the leader whenever a target has another state here. If a call is lost, it asks in its own time.
+    /// Calls the leader whenever a target turns up or down here. If a call is lost, it asks in its own time.
     pub(crate) async fn call_leader(&self) {
         loop {
             self.observations.turned.notified().await;
