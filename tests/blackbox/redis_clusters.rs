@@ -473,7 +473,7 @@ fn the_keys_of_the_load_reach_every_shard() {
 /// meanwhile.
 #[tokio::test]
 async fn a_hash_of_257_mb_moves_and_no_master_is_replaced_for_it() {
-    const FIELDS: &str = "257";
+    const FIELDS: i64 = 257;
     let mut stage = RealStage::real(Flavour::Redis7, 2, 2).await;
     let slot = hash_slot(b"huge");
     let from = usize::from(slot > 8_191);
@@ -481,16 +481,18 @@ async fn a_hash_of_257_mb_moves_and_no_master_is_replaced_for_it() {
         stage.master(from).await.unwrap(),
         stage.master(1 - from).await.unwrap(),
     );
-    let fill = "for field = 1, ARGV[1] do \
-                redis.call('HSET', KEYS[1], field, string.rep('x', 1048576)) end";
-    let fill = ["EVAL", fill, "1", "huge", FIELDS];
-    eventually("the cluster takes the hash", async || {
-        match stage.server(&old).call(&fill).await.error() {
-            None => Ok(()),
-            Some(error) => Err(error.to_owned()),
-        }
-    })
-    .await;
+    // Field by field: one script for all of them can keep the master silent until it is replaced.
+    let fill = "return redis.call('HSET', KEYS[1], ARGV[1], string.rep('x', 1048576))";
+    for field in 0..FIELDS {
+        let fill = ["EVAL", fill, "1", "huge", &field.to_string()];
+        eventually("the cluster takes the field", async || {
+            match stage.server(&old).call(&fill).await.error() {
+                None => Ok(()),
+                Some(error) => Err(error.to_owned()),
+            }
+        })
+        .await;
+    }
 
     let moves = json!({"target": 1 - from, "slot": slot.to_string()});
     let id = stage.migrate(moves).await[0];
@@ -498,7 +500,7 @@ async fn a_hash_of_257_mb_moves_and_no_master_is_replaced_for_it() {
     // While a master moves the hash, it may miss so many pings that the cluster is down for a moment.
     eventually("the new master has the hash", async || {
         match stage.server(&new).call(&["HLEN", "huge"]).await {
-            Resp::Integer(length) if length.to_string() == FIELDS => Ok(()),
+            Resp::Integer(FIELDS) => Ok(()),
             other => Err(format!("{other:?}: {job}")),
         }
     })

@@ -1,6 +1,7 @@
 //! A member in the test's own process. It has no API, and can announce the versions of another release.
 
 use std::convert::Infallible;
+use std::io::ErrorKind::WouldBlock;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use crate::ports::Port;
+use crate::wait::eventually;
 
 /// A member, and the listener at which others reach it.
 pub struct InProcess {
@@ -35,17 +37,24 @@ impl InProcess {
     ) -> Result<Self, StartError> {
         let listener = TcpListener::bind(port.address()).await;
         let listener = listener.expect("listen at the member's port");
-        let options = Options {
+        let options = || Options {
             id,
             advertise: port.address(),
             data: data.to_owned(),
-            start,
+            start: start.clone(),
             raft: RaftOptions::default(),
             limits: Limits::default(),
             tls: Tls::default(),
             registry: prometheus::Registry::new(),
         };
-        let member = Member::start_as(options, versions).await?;
+        // The last tasks of a member that has just stopped may still have its log.
+        let opened = eventually("the log is free", async || {
+            match Member::start_as(options(), versions.clone()).await {
+                Err(StartError::Io { source, .. }) if source.kind() == WouldBlock => Err(source),
+                started => Ok(started),
+            }
+        });
+        let member = opened.await?;
         let listener = tokio::spawn(listen(listener, member.clone()));
         Ok(Self { member, listener })
     }
