@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use futures_util::TryFutureExt as _;
+use futures_util::future::{BoxFuture, err};
 use portolan_store::MemberId;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -37,8 +39,7 @@ impl Member {
                 return Err(removed);
             }
             let leader = leadership.borrow_and_update().leader;
-            // Boxed, because many futures contain this one.
-            let carried_out = Box::pin(self.carry_out(leader, &request, deadline));
+            let carried_out = self.carry_out(leader, &request, deadline);
             let attempt = match request {
                 Forward::ReadIndex => tokio::select! {
                     reply = carried_out => reply,
@@ -70,32 +71,31 @@ impl Member {
         }
     }
 
-    /// Has this leader carry out a request.
-    async fn carry_out(
-        &self,
+    /// Has this leader carry out a request. Each way is boxed by itself: a write allocates no room for a change of the
+    /// membership, and the crates that write do not compile one.
+    fn carry_out<'a>(
+        &'a self,
         leader: Option<MemberId>,
-        request: &Forward,
+        request: &'a Forward,
         deadline: Instant,
-    ) -> Result<ForwardReply, Error> {
+    ) -> BoxFuture<'a, Result<ForwardReply, Error>> {
         match (leader, request) {
             // Not through the read gate, which is the caller here.
-            (Some(id), Forward::ReadIndex) if id == self.id() => self
-                .read_index_as_leader()
-                .await
-                .map(ForwardReply::ReadIndex),
+            (Some(id), Forward::ReadIndex) if id == self.id() => {
+                Box::pin(self.read_index_as_leader().map_ok(ForwardReply::ReadIndex))
+            }
             (Some(id), Forward::Write(txn))
                 if id == self.id() && self.0.leadership.borrow().is_self =>
             {
-                self.write(txn.clone()).await.map(ForwardReply::Written)
+                Box::pin(self.write(txn.clone()).map_ok(ForwardReply::Written))
             }
-            // Boxed, so that the leader's writes do not allocate room for these.
-            (Some(id), _) if id == self.id() => Box::pin(self.lead(request.clone())).await,
-            (Some(id), _) => Box::pin(self.forward(id, request, deadline)).await,
-            (None, _) if self.0.group.cluster().is_none() => Err(Error::NotInitialised {
+            (Some(id), _) if id == self.id() => Box::pin(self.lead(request.clone())),
+            (Some(id), _) => Box::pin(self.forward(id, request, deadline)),
+            (None, _) if self.0.group.cluster().is_none() => Box::pin(err(Error::NotInitialised {
                 id: self.id(),
                 addr: self.advertise().to_owned(),
-            }),
-            (None, _) => Err(self.not_led()),
+            })),
+            (None, _) => Box::pin(err(self.not_led())),
         }
     }
 

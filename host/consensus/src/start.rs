@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use portolan_store::{
     Checkpoint, CheckpointError, Checkpointer, Incarnation, MemberNode, Raft, Run, State,
@@ -58,136 +59,143 @@ impl Member {
     ///
     /// # Errors
     /// As [`Member::start`].
-    pub async fn start_as(options: Options, versions: Versions) -> Result<Member, StartError> {
-        let config = Arc::new(options.raft.to_openraft()?);
-        let telemetry = Telemetry::register(&options.registry)
-            .map_err(|error| StartError::Options(error.to_string()))?;
-        let telemetry = Arc::new(telemetry);
-
-        let dir = DataDir::open(&options.data)?;
-        machine::probe(dir.path(), machine::ROOM)
-            .map_err(StartError::io("write files in", dir.path()))?;
-        // From here on, the daemon's listener can speak TLS.
-        options.tls.open(&dir.tls()?)?;
-        let mut group = identify(dir, &options).await?;
-        group.versions = versions;
-        let group = Arc::new(group);
-        // Before the log: an older daemon would take it for damaged.
-        if let Some(features) = group.file().features {
-            features.check(&group.versions, group.dir.path())?;
-        }
-        invitation::offer(&group)?;
-
-        // The run is recorded before the member promises anything.
-        let run = Run::after(group.file().run);
-        group.update(|file| file.run = Some(run))?;
-
-        let log = open_log(&group, options.raft.log_chunk_bytes, telemetry.clone())?;
-        let (checkpoint, state) = open_checkpoint(&group, &log).await?;
-        if let Some(features) = FeatureLevel::of(&state) {
-            features.check(&group.versions, group.dir.path())?;
-        }
-        upkeep::renew(&group, &state);
-        upkeep::check(&group)?;
-        let last = log.last().max(state.applied).map_or(0, |id| id.index);
-        confirmed::check(&group, last, &options.raft).await?;
-        let directories = Directories::of(group.dir.path(), [group.dir.log(), group.dir.state()])
-            .map_err(StartError::io("look at", group.dir.path()))?;
-
-        let store = Store::new(state);
-        let interval = Duration::from_millis(options.raft.checkpoint_ms);
-        let metrics = telemetry.checkpoint.clone();
-        let checkpointer =
-            Checkpointer::start(checkpoint, store.clone(), interval, metrics).map_err(
-                StartError::io("start the checkpoint thread of", group.dir.state()),
-            )?;
-
-        let peers = Peers::new(group.clone(), telemetry.clone());
-        let machine = StateMachine::new(store.clone(), checkpointer.clone());
-        let raft = Raft::new(group.id, config, peers.clone(), log.clone(), machine)
-            .await
-            .map_err(|error| StartError::Raft(error.to_string()))?;
-        found(&raft, &group).await?;
-        let membership = raft
-            .with_raft_state(|state| state.membership_state.effective().membership().clone())
-            .await
-            .map_err(|error| StartError::Raft(error.to_string()))?;
-        let old_address = match moving::check(&membership, &group).await {
-            Ok(old_address) => old_address,
-            Err(error) => {
-                // It has taken no part in the group yet.
-                let _ = raft.shutdown().await;
-                return Err(error);
-            }
-        };
-        raft.runtime_config().elect(has_vote(&membership, &group));
-
-        let (leadership_sender, leadership) = watch::channel(Leadership::default());
-        let (disk_sender, disk) = watch::channel(None);
-        let (gate, gate_inbox) = ReadGate::new();
-        let inventory = log.inventory();
-        let inner = Inner {
-            group: group.clone(),
-            raft: raft.clone(),
-            store,
-            log,
-            checkpointer: checkpointer.clone(),
-            peers,
-            options: options.raft,
-            limits: options.limits,
-            gate,
-            write_gate: WriteGate::start(raft.clone()),
-            telemetry: telemetry.clone(),
-            round_trips: RoundTrips::default(),
-            strangers: Strangers::new(),
-            handlers: RwLock::default(),
-            heard_leader: Mutex::default(),
-            confirmed: Mutex::default(),
-            leadership,
-            workers: Workers::default(),
-            failure: watch::Sender::new(None),
-            disk,
-            upkeep: Mutex::default(),
-            stop: CancellationToken::new(),
-        };
-        let member = Member(Arc::new(inner));
-        member.answer_confirmed();
-        member.answer_run();
-
-        tokio::spawn(observe::report_end(
-            raft.clone(),
-            checkpointer,
-            member.downgrade(),
-        ));
-        tokio::spawn(observe::follow_leadership(
-            raft,
-            group.clone(),
-            member.0.peers.clone(),
-            telemetry,
-            leadership_sender,
-        ));
-        tokio::spawn(observe::follow_core(member.downgrade()));
-        tokio::spawn(disk::follow_disk(
-            member.0.stop.clone(),
-            directories,
-            inventory,
-            disk_sender,
-        ));
-        tokio::spawn(runs::report(member.downgrade(), run));
-        tokio::spawn(confirmed::follow(member.downgrade()));
-        tokio::spawn(features::follow(member.downgrade()));
-        tokio::spawn(forward::run_read_gate(member.downgrade(), gate_inbox));
-        tokio::spawn(round_trips::measure(member.downgrade()));
-        if let Some(old) = old_address {
-            tokio::spawn(moving::announce(member.downgrade(), old));
-        }
-        let upkeep = upkeep::run(member.downgrade(), member.0.stop.clone());
-        *member.0.upkeep.lock() = Some(tokio::spawn(upkeep));
-        if !group.file().joining.is_empty() {
-            tokio::spawn(join::take_role(member.downgrade()));
-        }
-        Ok(member)
+    pub fn start_as(
+        options: Options,
+        versions: Versions,
+    ) -> BoxFuture<'static, Result<Member, StartError>> {
+        // Behind `dyn`, the Raft core is compiled here, and not once more in every crate that starts a member.
+        Box::pin(start(options, versions))
     }
+}
+
+async fn start(options: Options, versions: Versions) -> Result<Member, StartError> {
+    let config = Arc::new(options.raft.to_openraft()?);
+    let telemetry = Telemetry::register(&options.registry)
+        .map_err(|error| StartError::Options(error.to_string()))?;
+    let telemetry = Arc::new(telemetry);
+
+    let dir = DataDir::open(&options.data)?;
+    machine::probe(dir.path(), machine::ROOM)
+        .map_err(StartError::io("write files in", dir.path()))?;
+    // From here on, the daemon's listener can speak TLS.
+    options.tls.open(&dir.tls()?)?;
+    let mut group = identify(dir, &options).await?;
+    group.versions = versions;
+    let group = Arc::new(group);
+    // Before the log: an older daemon would take it for damaged.
+    if let Some(features) = group.file().features {
+        features.check(&group.versions, group.dir.path())?;
+    }
+    invitation::offer(&group)?;
+
+    // The run is recorded before the member promises anything.
+    let run = Run::after(group.file().run);
+    group.update(|file| file.run = Some(run))?;
+
+    let log = open_log(&group, options.raft.log_chunk_bytes, telemetry.clone())?;
+    let (checkpoint, state) = open_checkpoint(&group, &log).await?;
+    if let Some(features) = FeatureLevel::of(&state) {
+        features.check(&group.versions, group.dir.path())?;
+    }
+    upkeep::renew(&group, &state);
+    upkeep::check(&group)?;
+    let last = log.last().max(state.applied).map_or(0, |id| id.index);
+    confirmed::check(&group, last, &options.raft).await?;
+    let directories = Directories::of(group.dir.path(), [group.dir.log(), group.dir.state()])
+        .map_err(StartError::io("look at", group.dir.path()))?;
+
+    let store = Store::new(state);
+    let interval = Duration::from_millis(options.raft.checkpoint_ms);
+    let metrics = telemetry.checkpoint.clone();
+    let checkpointer = Checkpointer::start(checkpoint, store.clone(), interval, metrics).map_err(
+        StartError::io("start the checkpoint thread of", group.dir.state()),
+    )?;
+
+    let peers = Peers::new(group.clone(), telemetry.clone());
+    let machine = StateMachine::new(store.clone(), checkpointer.clone());
+    let raft = Raft::new(group.id, config, peers.clone(), log.clone(), machine)
+        .await
+        .map_err(|error| StartError::Raft(error.to_string()))?;
+    found(&raft, &group).await?;
+    let membership = raft
+        .with_raft_state(|state| state.membership_state.effective().membership().clone())
+        .await
+        .map_err(|error| StartError::Raft(error.to_string()))?;
+    let old_address = match moving::check(&membership, &group).await {
+        Ok(old_address) => old_address,
+        Err(error) => {
+            // It has taken no part in the group yet.
+            let _ = raft.shutdown().await;
+            return Err(error);
+        }
+    };
+    raft.runtime_config().elect(has_vote(&membership, &group));
+
+    let (leadership_sender, leadership) = watch::channel(Leadership::default());
+    let (disk_sender, disk) = watch::channel(None);
+    let (gate, gate_inbox) = ReadGate::new();
+    let inventory = log.inventory();
+    let inner = Inner {
+        group: group.clone(),
+        raft: raft.clone(),
+        store,
+        log,
+        checkpointer: checkpointer.clone(),
+        peers,
+        options: options.raft,
+        limits: options.limits,
+        gate,
+        write_gate: WriteGate::start(raft.clone()),
+        telemetry: telemetry.clone(),
+        round_trips: RoundTrips::default(),
+        strangers: Strangers::new(),
+        handlers: RwLock::default(),
+        heard_leader: Mutex::default(),
+        confirmed: Mutex::default(),
+        leadership,
+        workers: Workers::default(),
+        failure: watch::Sender::new(None),
+        disk,
+        upkeep: Mutex::default(),
+        stop: CancellationToken::new(),
+    };
+    let member = Member(Arc::new(inner));
+    member.answer_confirmed();
+    member.answer_run();
+
+    tokio::spawn(observe::report_end(
+        raft.clone(),
+        checkpointer,
+        member.downgrade(),
+    ));
+    tokio::spawn(observe::follow_leadership(
+        raft,
+        group.clone(),
+        member.0.peers.clone(),
+        telemetry,
+        leadership_sender,
+    ));
+    tokio::spawn(observe::follow_core(member.downgrade()));
+    tokio::spawn(disk::follow_disk(
+        member.0.stop.clone(),
+        directories,
+        inventory,
+        disk_sender,
+    ));
+    tokio::spawn(runs::report(member.downgrade(), run));
+    tokio::spawn(confirmed::follow(member.downgrade()));
+    tokio::spawn(features::follow(member.downgrade()));
+    tokio::spawn(forward::run_read_gate(member.downgrade(), gate_inbox));
+    tokio::spawn(round_trips::measure(member.downgrade()));
+    if let Some(old) = old_address {
+        tokio::spawn(moving::announce(member.downgrade(), old));
+    }
+    let upkeep = upkeep::run(member.downgrade(), member.0.stop.clone());
+    *member.0.upkeep.lock() = Some(tokio::spawn(upkeep));
+    if !group.file().joining.is_empty() {
+        tokio::spawn(join::take_role(member.downgrade()));
+    }
+    Ok(member)
 }
 
 /// Reads or decides which member this is.

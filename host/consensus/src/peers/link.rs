@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures_util::future::select_ok;
+use futures_util::future::{BoxFuture, select_ok};
 use parking_lot::Mutex;
 use portolan_store::{Incarnation, MemberId};
 use portolan_tls::{MemberName, MemberTls};
@@ -158,8 +158,7 @@ impl Link {
                 return Ok(connection.clone());
             }
             let runtime = self.runtime.clone().unwrap_or_else(Handle::current);
-            // Boxed, because every request has room for this future.
-            let connection = within(&runtime, Box::pin(self.open(deadline))).await?;
+            let connection = within(&runtime, self.open(deadline)).await?;
             *slot = Some(connection.clone());
             Ok::<_, String>(connection)
         };
@@ -170,23 +169,28 @@ impl Link {
         }
     }
 
-    /// Opens a connection where the member answers first.
-    async fn open(&self, deadline: tokio::time::Instant) -> Result<Arc<Connection>, String> {
-        let addresses = self.place.lock().addresses();
-        let attempts = addresses
-            .iter()
-            .map(|addr| Box::pin(self.open_at(addr, deadline)));
-        match select_ok(attempts).await {
-            Ok((connection, _)) => {
-                self.refused(None);
-                self.place.lock().answers_at(&connection.addr);
-                Ok(connection)
+    /// Opens a connection where the member answers first. Boxed, because every request has room for this future.
+    fn open(
+        &self,
+        deadline: tokio::time::Instant,
+    ) -> BoxFuture<'_, Result<Arc<Connection>, String>> {
+        Box::pin(async move {
+            let addresses = self.place.lock().addresses();
+            let attempts = addresses
+                .iter()
+                .map(|addr| Box::pin(self.open_at(addr, deadline)));
+            match select_ok(attempts).await {
+                Ok((connection, _)) => {
+                    self.refused(None);
+                    self.place.lock().answers_at(&connection.addr);
+                    Ok(connection)
+                }
+                Err((reason, refusal)) => {
+                    self.refused(refusal);
+                    Err(reason)
+                }
             }
-            Err((reason, refusal)) => {
-                self.refused(refusal);
-                Err(reason)
-            }
-        }
+        })
     }
 
     /// Opens a connection at one address, and introduces itself. The error is the reason and, if a stranger or

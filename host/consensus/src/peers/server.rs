@@ -129,19 +129,7 @@ async fn serve(
         };
         match frame {
             Ok(Some(frame)) if frame.direction == Direction::Request => {
-                let (member, session, queue) = (member.clone(), session.clone(), queue.clone());
-                tokio::spawn(async move {
-                    let reply = answer(&member, &session, &frame).await;
-                    let reply = Frame {
-                        id: frame.id,
-                        kind: frame.kind,
-                        protocol: frame.protocol,
-                        direction: Direction::Reply,
-                        body: reply,
-                    };
-                    // The caller may be gone; it will ask again.
-                    let _ = queue.send(reply.encode()).await;
-                });
+                answer_in_task(member.clone(), session.clone(), frame, queue.clone());
             }
             Ok(Some(_)) => {}
             Ok(None) => break,
@@ -157,6 +145,18 @@ async fn serve(
     if let Some(caller) = session.caller.get() {
         member.succeed(*caller).await;
     }
+}
+
+fn answer_in_task(member: Member, session: Arc<Session>, frame: Frame, queue: mpsc::Sender<Bytes>) {
+    tokio::spawn(async move {
+        let reply = Frame {
+            direction: Direction::Reply,
+            body: answer(&member, &session, &frame).await,
+            ..frame
+        };
+        // The caller may be gone; it will ask again.
+        let _ = queue.send(reply.encode()).await;
+    });
 }
 
 async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
@@ -324,7 +324,8 @@ async fn forwarded(member: &Member, request: Forward) -> Result<ForwardReply, Er
         Forward::AddLearner { .. }
         | Forward::AddVoter { .. }
         | Forward::SetAddress { by: Some(_), .. } => member.submit(request).await,
-        _ => member.lead(request).await,
+        // Boxed, because the task of every message has room for this future.
+        _ => Box::pin(member.lead(request)).await,
     }
 }
 
