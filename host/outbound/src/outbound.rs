@@ -8,13 +8,10 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use portolan_dns::{Family, is_global};
+use portolan_tls::public_https;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::redirect::Policy;
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::{ClientConfig, RootCertStore};
-use rustls_platform_verifier::Verifier;
+use rustls::ClientConfig;
 use url::{Host, Url};
 
 const USER_AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
@@ -158,10 +155,8 @@ impl Outbound {
     /// # Errors
     /// [`SetupError::Option`], if the file has no certificates.
     pub fn new(extra_ca_file: Option<&Path>) -> Result<Self, SetupError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let mut tls = tls(&provider, extra_ca_file)
-            .map_err(|message| SetupError::option("extra_ca_file", message))?;
-        tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        let tls = public_https(extra_ca_file)
+            .map_err(|error| SetupError::option("extra_ca_file", error.to_string()))?;
         Ok(Self { tls })
     }
 
@@ -185,45 +180,6 @@ impl Outbound {
             .build()
             .map_err(|error| SetupError::Client(error.to_string()))
     }
-}
-
-fn tls(
-    provider: &Arc<CryptoProvider>,
-    extra_ca_file: Option<&Path>,
-) -> Result<ClientConfig, String> {
-    let builder = ClientConfig::builder_with_provider(Arc::clone(provider))
-        .with_safe_default_protocol_versions()
-        .map_err(|error| error.to_string())?;
-    let verifier = match extra_ca_file {
-        None => Verifier::new(Arc::clone(provider)),
-        Some(file) => {
-            let roots = certificates(file).map_err(|why| format!("{}: {why}", file.display()))?;
-            Verifier::new_with_extra_roots(roots, Arc::clone(provider))
-        }
-    };
-    match (verifier, extra_ca_file) {
-        (Ok(verifier), _) => Ok(builder
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier))
-            .with_no_client_auth()),
-        (Err(error), Some(file)) => Err(format!("{}: {error}", file.display())),
-        (Err(error), None) => {
-            tracing::warn!(%error, "no trusted certificates found; every https request will fail");
-            Ok(builder
-                .with_root_certificates(RootCertStore::empty())
-                .with_no_client_auth())
-        }
-    }
-}
-
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let certificates = CertificateDer::pem_file_iter(file)
-        .and_then(Iterator::collect::<Result<Vec<_>, _>>)
-        .map_err(|error| error.to_string())?;
-    if certificates.is_empty() {
-        return Err("holds no certificate in PEM".to_owned());
-    }
-    Ok(certificates)
 }
 
 /// Why a request failed, in a few words, without its URL, which may be a secret.

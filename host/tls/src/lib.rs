@@ -5,8 +5,9 @@
 //! configuration of its own ([`for_clients`]). For both, the operator's certificates ([`TlsFiles`]) can take
 //! the place of the group's; [`Credentials`] has those in force.
 //! Who is not in the group yet trusts a single certificate by its [`Fingerprint`] ([`pinned`]).
+//! Other people's servers are verified as the operating system does it ([`public_verifier`]).
 //!
-//! The crate opens no sockets, and reads no files but the operator's.
+//! The crate opens no sockets, and reads no files but the operator's and the system's certificates.
 
 #![forbid(unsafe_code)]
 
@@ -22,6 +23,7 @@ mod members;
 mod names;
 mod pem_text;
 mod pinned;
+mod public;
 #[cfg(test)]
 mod testing;
 
@@ -41,6 +43,7 @@ pub use members::{MEMBER_ALPN, MemberTls};
 pub use names::{ANY_MEMBER, MemberName, group_name, is_between_members};
 pub use pem_text::{read_certificates, write_certificates};
 pub use pinned::pinned;
+pub use public::{RootsError, public_https, public_verifier};
 
 /// The cryptography of all configurations.
 fn provider() -> Arc<CryptoProvider> {

@@ -1,18 +1,17 @@
 //! TLS: the handshake, which certificates are accepted, and how long they must last.
 
-use std::fmt::Display;
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
 use portolan_consensus::now_ms;
+use portolan_tls::{RootsError, public_verifier};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject as _};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, SignatureScheme};
-use rustls_platform_verifier::Verifier;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -36,14 +35,15 @@ pub(super) struct Trust {
 impl Trust {
     pub(super) fn new(extra_ca_file: Option<&Path>) -> Result<Self, ProbeSetupError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verifier = match extra_ca_file {
-            None => Verifier::new(provider.clone()),
-            Some(file) => Verifier::new_with_extra_roots(certificates(file)?, provider.clone()),
-        };
-        let verified = match (verifier, extra_ca_file) {
-            (Ok(verifier), _) => Ok(config(&provider, Arc::new(verifier))?),
-            (Err(error), Some(file)) => return Err(extra_ca(file, &error)),
-            (Err(error), None) => Err(error.to_string()),
+        let verified = match public_verifier(extra_ca_file) {
+            Ok(verifier) => Ok(config(&provider, verifier)?),
+            Err(RootsError::System(error)) => Err(error.to_string()),
+            Err(error) => {
+                return Err(ProbeSetupError {
+                    option: "extra_ca_file".to_owned(),
+                    reason: error.to_string(),
+                });
+            }
         };
         let anybody = config(&provider, Arc::new(Anybody(provider.clone())))?;
         Ok(Self { verified, anybody })
@@ -101,24 +101,6 @@ fn config(
     // A resumed session shows no certificate, so one that has expired since would be accepted.
     config.resumption = Resumption::disabled();
     Ok(config)
-}
-
-/// Reads the certificates in a PEM file, which must have at least one.
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, ProbeSetupError> {
-    let certificates = CertificateDer::pem_file_iter(file)
-        .and_then(|certificates| certificates.collect::<Result<Vec<_>, _>>())
-        .map_err(|error| extra_ca(file, &error))?;
-    match certificates.is_empty() {
-        true => Err(extra_ca(file, &"holds no certificate in PEM")),
-        false => Ok(certificates),
-    }
-}
-
-fn extra_ca(file: &Path, reason: &dyn Display) -> ProbeSetupError {
-    ProbeSetupError {
-        option: "extra_ca_file".to_owned(),
-        reason: format!("{}: {reason}", file.display()),
-    }
 }
 
 fn server_name(address: IpAddr, name: Option<&str>) -> Result<ServerName<'static>, ProbeFailure> {

@@ -1,0 +1,79 @@
+//! Trust in other people's servers: the authorities of the operating system, and those that the operator adds.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock};
+
+use rustls::client::danger::ServerCertVerifier;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::{ClientConfig, RootCertStore};
+use rustls_platform_verifier::Verifier;
+
+use crate::provider;
+
+/// Why no server can be verified.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum RootsError {
+    /// The operator's file cannot be used.
+    #[error("{}: {reason}", path.display())]
+    ExtraFile {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// The operating system has no authorities, or rustls refuses them.
+    #[error(transparent)]
+    System(#[from] rustls::Error),
+}
+
+/// Trusts what the operating system trusts, and the certificates in `extra_ca_file`.
+///
+/// # Errors
+/// See [`RootsError`].
+pub fn public_verifier(
+    extra_ca_file: Option<&Path>,
+) -> Result<Arc<dyn ServerCertVerifier>, RootsError> {
+    // Some hundred files, which are read once for all who add none.
+    static SYSTEM: LazyLock<Result<Arc<Verifier>, rustls::Error>> =
+        LazyLock::new(|| Verifier::new(provider()).map(Arc::new));
+    let Some(file) = extra_ca_file else {
+        return Ok(SYSTEM.clone()?);
+    };
+    let unusable = |reason: String| RootsError::ExtraFile {
+        path: file.to_owned(),
+        reason,
+    };
+    let extra: Vec<_> = CertificateDer::pem_file_iter(file)
+        .and_then(Iterator::collect)
+        .map_err(|error| unusable(error.to_string()))?;
+    if extra.is_empty() {
+        return Err(unusable("holds no certificate in PEM".to_owned()));
+    }
+    let verifier = Verifier::new_with_extra_roots(extra, provider());
+    Ok(Arc::new(
+        verifier.map_err(|error| unusable(error.to_string()))?,
+    ))
+}
+
+/// For HTTPS clients, with [`public_verifier`]. On a system without authorities it warns, and trusts nobody.
+///
+/// # Errors
+/// When `extra_ca_file` cannot be used.
+pub fn public_https(extra_ca_file: Option<&Path>) -> Result<ClientConfig, RootsError> {
+    let builder =
+        ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
+    let builder = match public_verifier(extra_ca_file) {
+        Ok(verifier) => builder
+            .dangerous()
+            .with_custom_certificate_verifier(verifier),
+        Err(RootsError::System(error)) => {
+            tracing::warn!(%error, "no trusted certificates found; every https request will fail");
+            builder.with_root_certificates(RootCertStore::empty())
+        }
+        Err(error) => return Err(error),
+    };
+    let mut config = builder.with_no_client_auth();
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    Ok(config)
+}
