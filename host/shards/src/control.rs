@@ -36,7 +36,8 @@ use crate::model::{Cluster, Node};
 use crate::names::Place;
 use crate::shards::Shards;
 
-/// The leader looks for new clusters when the store has changed, and at most this often.
+/// The leader looks for new clusters this long after the store has changed. Meanwhile the request that has created one
+/// gives its nodes their first topology: that is no repair.
 const LOOK_FOR_CLUSTERS: Duration = Duration::from_millis(500);
 /// How long running tasks may take to end when this member stops leading or shuts down.
 const WIND_UP: Duration = Duration::from_secs(3);
@@ -78,13 +79,13 @@ impl Shards {
                 }
                 Err(error) => worker.failed(error),
             }
-            term.run_until_cancelled(sleep(LOOK_FOR_CLUSTERS)).await;
             tokio::select! {
                 () = term.cancelled() => {}
                 () = clusters.changed() => {}
                 // Its cluster may still exist, or exist again.
                 Some(_) = tasks.join_next() => {}
             }
+            term.run_until_cancelled(sleep(LOOK_FOR_CLUSTERS)).await;
         }
         let ended = async { while tasks.join_next().await.is_some() {} };
         if timeout(WIND_UP, ended).await.is_err() {
