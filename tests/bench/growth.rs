@@ -9,9 +9,11 @@ mod zones;
 
 use std::fs;
 use std::path::Path;
+use std::process;
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
+use portolan_tests::cpu_seconds;
 use serde::Serialize;
 use tokio::time::sleep;
 
@@ -64,16 +66,7 @@ impl Growth {
 
 /// What this process uses during ten rounds of probes, of which one does more than the others.
 async fn percent_of_a_core() -> f64 {
-    let (began, before) = (Instant::now(), cpu_seconds());
+    let (began, before) = (Instant::now(), cpu_seconds(process::id()));
     sleep(Duration::from_secs(10)).await;
-    100.0 * (cpu_seconds() - before) / began.elapsed().as_secs_f64()
-}
-
-/// Of this process, so far.
-fn cpu_seconds() -> f64 {
-    let stat = fs::read_to_string("/proc/self/stat").expect("read stat");
-    let user_and_system = stat.split(' ').skip(13).take(2);
-    user_and_system
-        .map(|ticks| ticks.parse::<f64>().unwrap() / 100.0)
-        .sum()
+    100.0 * (cpu_seconds(process::id()) - before) / began.elapsed().as_secs_f64()
 }

@@ -11,7 +11,7 @@ use std::process::Command;
 
 use portolan_tests::{Daemon, NameServer, PowerDns, eventually};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::median;
 
@@ -35,7 +35,7 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Queries> {
     let home = directory.join("queries");
     let _ = fs::remove_dir_all(&home);
     fs::create_dir_all(&home).expect("create the daemon's home");
-    let daemon = embedded(&home).await;
+    let daemon = embedded(&home, &[ZONE.to_owned()], NAMES).await;
     let (bind, knot) = (NameServer::bind().await, NameServer::knot().await);
     for server in [&bind, &knot] {
         let add = |number| format!("update add host-{number}.{ZONE}. 300 A {}", address(number));
@@ -73,31 +73,39 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Queries> {
     queries.collect()
 }
 
-async fn embedded(home: &Path) -> Daemon {
+/// A member that serves these zones without rate limits, each with `host-0` and so on.
+pub(crate) async fn embedded(home: &Path, zones: &[String], hosts: usize) -> Daemon {
     let config = "[dns.rate]\nanswers_per_second = 0\n";
     let mut daemon = Daemon::new(&home.join("member"), 1)
         .config(config)
         .with_dns();
     daemon.start_ready().await;
     let client = daemon.client();
-    let local = json!({"plugin": "local", "zones": [ZONE]});
+    let local = json!({"plugin": "local", "zones": zones});
     let bound = client.put("/api/v1/dns/providers/here", &local).await;
     assert_eq!(bound.status / 100, 2, "{}", bound.body);
     let record = |number| {
         let name = format!("host-{number}");
         json!({"name": name, "type": "A", "ttl": 300, "values": [address(number)]})
     };
-    let records: Vec<Value> = (0..NAMES).map(record).collect();
-    let path = format!("/api/v1/dns/zones/{ZONE}/records");
-    let wanted = client.put(&path, &json!({ "records": records })).await;
-    assert_eq!(wanted.status / 100, 2, "{}", wanted.body);
-    eventually("the zone is served", async || {
-        let last = format!("host-{}.{ZONE}", NAMES - 1);
-        let answer = portolan_tests::dig(daemon.dns_address(), &last, "A");
+    let records = json!({"records": Vec::from_iter((0..hosts).map(record))});
+    for zone in zones {
+        let path = format!("/api/v1/dns/zones/{zone}/records");
+        let wanted = client.put(&path, &records).await;
+        assert_eq!(wanted.status / 100, 2, "{}", wanted.body);
+    }
+    serves(daemon.dns_address(), zones, hosts).await;
+    daemon
+}
+
+/// Returns when a server answers for the last host of the last zone.
+pub(crate) async fn serves(server: SocketAddr, zones: &[String], hosts: usize) {
+    let last = format!("host-{}.{}", hosts - 1, zones.last().expect("a zone"));
+    eventually("the zones are served", async || {
+        let answer = portolan_tests::dig(server, &last, "A");
         (!answer.is_empty()).then_some(()).ok_or("no answer")
     })
     .await;
-    daemon
 }
 
 fn address(number: usize) -> String {

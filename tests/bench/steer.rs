@@ -218,26 +218,16 @@ impl Stage {
         let applies = self.provider_calls("apply").await;
         (
             applies,
-            self.sum("portolan_dns_changes_total", "").await,
+            self.daemon.sum("portolan_dns_changes_total", "").await,
             index,
         )
     }
 
     async fn provider_calls(&self, call: &str) -> f64 {
         let label = format!("call=\"{call}\"");
-        self.sum("portolan_dns_provider_calls_total", &label).await
-    }
-
-    /// A counter, summed over the series that have the label.
-    async fn sum(&self, name: &str, label: &str) -> f64 {
-        let accept = [("accept", "text/plain")];
-        let reply = self.client.send("GET", "/metrics", &accept, "").await;
-        let text = reply.expect("metrics").body;
-        let series = text
-            .lines()
-            .filter(|line| line.starts_with(name) && line.contains(label));
-        let value = |line: &str| line.rsplit(' ').next()?.parse::<f64>().ok();
-        series.filter_map(value).sum()
+        self.daemon
+            .sum("portolan_dns_provider_calls_total", &label)
+            .await
     }
 
     fn resident_bytes(&self) -> u64 {

@@ -37,14 +37,7 @@ pub(crate) struct Watched {
 pub(crate) async fn measure(directory: &Path, arguments: &Arguments) -> Vec<Watched> {
     let digits = if arguments.quick { 4 } else { 6 };
     let keys = 10_u64.pow(digits);
-    let setup = Setup {
-        config: "[access.limits]\nstreams = 20000\n".to_owned(),
-        below: Some(directory.to_owned()),
-        ..Setup::default()
-    };
-    let cluster = Cluster::start_with(setup).await;
-    let addresses = cluster.addresses();
-    let system = System::Portolan(cluster);
+    let (system, addresses) = group_for_watchers(directory).await;
     progress(&format!("loading {keys} keys for watchers"));
     system.load(0..keys).await;
     sleep(SETTLE).await;
@@ -85,6 +78,18 @@ pub(crate) async fn measure(directory: &Path, arguments: &Arguments) -> Vec<Watc
         all.push(case);
     }
     all
+}
+
+/// A group that admits enough streams, and the addresses of its members.
+pub(crate) async fn group_for_watchers(directory: &Path) -> (System, Vec<String>) {
+    let setup = Setup {
+        config: "[access.limits]\nstreams = 20000\n".to_owned(),
+        below: Some(directory.to_owned()),
+        ..Setup::default()
+    };
+    let cluster = Cluster::start_with(setup).await;
+    let addresses = cluster.addresses();
+    (System::Portolan(cluster), addresses)
 }
 
 /// Watchers that count the bytes that they get.

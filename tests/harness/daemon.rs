@@ -443,6 +443,16 @@ impl Daemon {
     pub async fn metrics(&self) -> Result<Value, String> {
         Ok(self.client().raft_metrics().await?["Ok"].take())
     }
+
+    /// A Prometheus metric, summed over the series that contain `label`. Zero if there is none.
+    pub async fn sum(&self, metric: &str, label: &str) -> f64 {
+        let text = self.client().get("/metrics").await.body;
+        let series = text
+            .lines()
+            .filter(|line| line.starts_with(metric) && line.contains(label));
+        let value = |line: &str| line.rsplit(' ').next()?.parse::<f64>().ok();
+        series.filter_map(value).sum()
+    }
 }
 
 /// The real binary.

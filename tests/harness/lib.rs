@@ -64,7 +64,7 @@ pub use plugin::Plugin;
 pub use portolan_vendors::{AliRecord, AliStub};
 pub use ports::Port;
 pub use powerdns::{PowerDns, PowerDnsOptions, RecordSet, dig, dig_from};
-pub use process::Process;
+pub use process::{Process, cpu_seconds};
 pub use proxy::{Hold, HoldingProxy};
 pub use redis::{
     ClusterClient, ClusterLoad, Flavour, KeyHistory, LoadReport, Loss, Losses, RedisOptions,

@@ -99,14 +99,7 @@ impl Process {
 
     /// CPU seconds (user and system) that it has used.
     pub fn cpu_seconds(&self) -> f64 {
-        // Linux counts in ticks of 1/100 s for every architecture that we run on.
-        const TICKS_PER_SECOND: f64 = 100.0;
-        let stat = fs::read_to_string(format!("/proc/{}/stat", self.id())).expect("read stat");
-        // The second field, the command's name, may contain spaces and ends with the last ')'.
-        let (_, after_name) = stat.rsplit_once(')').expect("a stat line");
-        let fields: Vec<&str> = after_name.split_whitespace().collect();
-        let ticks = |field: usize| fields[field].parse::<f64>().expect("a tick count");
-        (ticks(11) + ticks(12)) / TICKS_PER_SECOND
+        cpu_seconds(self.id())
     }
 
     /// Resident memory in bytes.
@@ -155,4 +148,16 @@ impl Drop for Process {
             );
         }
     }
+}
+
+/// CPU seconds (user and system) that a process has used.
+pub fn cpu_seconds(process: u32) -> f64 {
+    // Linux counts in ticks of 1/100 s for every architecture that we run on.
+    const TICKS_PER_SECOND: f64 = 100.0;
+    let stat = fs::read_to_string(format!("/proc/{process}/stat")).expect("read stat");
+    // The second field, the command's name, may contain spaces and ends with the last ')'.
+    let (_, after_name) = stat.rsplit_once(')').expect("a stat line");
+    let fields: Vec<&str> = after_name.split_whitespace().collect();
+    let ticks = |field: usize| fields[field].parse::<f64>().expect("a tick count");
+    (ticks(11) + ticks(12)) / TICKS_PER_SECOND
 }

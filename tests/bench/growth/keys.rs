@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_tests::{Cluster, Load, Setup};
+use portolan_tests::Load;
 use tokio::task::block_in_place;
 use tokio::time::sleep;
 
@@ -11,7 +11,7 @@ use super::plot::Plot;
 use crate::report::MEBIBYTE;
 use crate::system::{Operation, System};
 use crate::verdict::{Verdict, at_most};
-use crate::watch::watch;
+use crate::watch::{group_for_watchers, watch};
 use crate::{SETTLE, progress};
 
 const SIZES: [u64; 3] = [10_000, 100_000, 1_000_000];
@@ -23,14 +23,7 @@ const WATCHERS: [u64; 3] = [100, 1_000, 10_000];
 const WATCHED: &str = "key-0000000000000";
 
 pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [Plot; 3] {
-    let setup = Setup {
-        config: "[access.limits]\nstreams = 20000\n".to_owned(),
-        below: Some(directory.to_owned()),
-        ..Setup::default()
-    };
-    let group = Cluster::start_with(setup).await;
-    let addresses = group.addresses();
-    let system = System::Portolan(group);
+    let (system, addresses) = group_for_watchers(directory).await;
     let mut loaded = 0;
     let mut grow = async |keys| {
         progress(&format!("growing to {keys} keys"));

@@ -48,7 +48,8 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
             plans.push(began.elapsed().as_secs_f64());
             assert_eq!(plan.matches("as wanted").count() as u64, sets);
         }
-        let (plan, live) = (median(plans.clone()), live_bytes(&daemon).await);
+        let plan = median(plans.clone());
+        let live = daemon.sum("portolan_store_live_bytes", "").await;
         time.add("planned", plan);
         memory.add("resident", resident / MEBIBYTE);
         memory.add("at most, during a plan", most / MEBIBYTE);
@@ -65,14 +66,6 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
         }
     }
     [time, memory]
-}
-
-/// The keys and values in the store, with the overhead that it counts for them.
-async fn live_bytes(daemon: &Daemon) -> f64 {
-    let text = daemon.client().get("/metrics").await.body;
-    let mut lines = text.lines();
-    let value = lines.find_map(|line| line.strip_prefix("portolan_store_live_bytes "));
-    value.and_then(|it| it.parse().ok()).expect("the metric")
 }
 
 /// Returns the seconds until all zones have their record sets.

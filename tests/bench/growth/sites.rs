@@ -9,24 +9,17 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use axum::Router;
-use axum::extract::Request;
-use axum::http::StatusCode;
-use hyper_util::rt::TokioIo;
 use portolan_alerts::{SendOptions, Sender};
 use portolan_consensus::documents::{decode, encode};
-use portolan_consensus::{
-    Member, Options, PEER_PROTOCOL, Revision, Space, StartMode, Txn, Watch, testing,
-};
+use portolan_consensus::{Member, Revision, Space, StartMode, Txn, Versions, Watch};
 use portolan_dns::twin::{Twin, Twins};
 use portolan_health::{Check, DetectOptions, Detector, ProbeFailure, Probed, Verdict};
 use portolan_lines::Site;
 use portolan_steering::{NoClusters, Ports, Probes, Steering, SteeringOptions};
-use portolan_tests::{PATIENCE, eventually};
+use portolan_tests::{InProcess, PATIENCE, Port, eventually};
 use prometheus::Registry;
 use serde_json::json;
 use tempfile::TempDir;
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -67,15 +60,17 @@ pub(super) async fn measure(directory: &Path) -> [Plot; 2] {
     for count in SIZES {
         progress(&format!("checking {count} sites"));
         let home = TempDir::new_in(directory).expect("create the members' home");
-        let (sites, mut tasks, mut members) = (Sites::default(), JoinSet::new(), vec![]);
-        for id in 1..=VOTERS {
+        let (sites, mut tasks, mut voters) = (Sites::default(), JoinSet::new(), vec![]);
+        let ports = [(); VOTERS as usize].map(|()| Port::reserve());
+        for (id, port) in (1..).zip(&ports) {
             let data = home.path().join(id.to_string());
-            let member = join(id, &data, members.first(), &mut tasks).await;
-            tasks.spawn(steering(&member, &data, &sites).run(CancellationToken::new()));
-            members.push(member);
+            let voter = join(id, port, &data, voters.first()).await;
+            tasks.spawn(steering(&voter.member, &data, &sites).run(CancellationToken::new()));
+            voters.push(voter);
         }
-        let mut verdicts = members[0].watch(Space::Steering, "verdict/", Revision::LATEST);
-        members[0]
+        let founder = &voters[0].member;
+        let mut verdicts = founder.watch(Space::Steering, "verdict/", Revision::LATEST);
+        founder
             .txn((0..count as u32).fold(Txn::new(), add_site))
             .await
             .unwrap();
@@ -95,8 +90,8 @@ pub(super) async fn measure(directory: &Path) -> [Plot; 2] {
         are_judged(&mut verdicts, count / 10, false).await;
         outage.add("all of them are judged down", began.elapsed().as_secs_f64());
         tasks.shutdown().await;
-        for member in members {
-            member.shutdown().await.expect("stop a member");
+        for voter in voters {
+            voter.stop().await;
         }
     }
     [cost, outage]
@@ -123,33 +118,22 @@ fn add_site(txn: Txn, number: u32) -> Txn {
 }
 
 /// Returns a member when it votes.
-async fn join(id: u64, data: &Path, founder: Option<&Member>, tasks: &mut JoinSet<()>) -> Member {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let options = Options {
-        id: Some(id),
-        advertise: listener.local_addr().unwrap().to_string(),
-        start: founder.map_or(StartMode::Bootstrap, |it| {
-            StartMode::Join(vec![it.advertise().to_owned()])
-        }),
-        ..testing::options(data)
-    };
-    let member = Member::start(options).await.unwrap();
-    let called = member.clone();
-    let router = Router::new().fallback(move |request: Request| async {
-        tokio::spawn(async move {
-            if let Ok(upgraded) = hyper::upgrade::on(request).await {
-                called.serve_peer(TokioIo::new(upgraded)).await;
-            }
-        });
-        (
-            StatusCode::SWITCHING_PROTOCOLS,
-            [("connection", "upgrade"), ("upgrade", PEER_PROTOCOL)],
-        )
+async fn join(id: u64, port: &Port, data: &Path, founder: Option<&InProcess>) -> InProcess {
+    let start = founder.map_or(StartMode::Bootstrap, |it| {
+        StartMode::Join(vec![it.member.advertise().to_owned()])
     });
-    tasks.spawn(async { axum::serve(listener, router).await.unwrap() });
-    let votes = async || member.voters().contains(&id).then_some(()).ok_or("not yet");
+    let started = InProcess::start(port, Some(id), data, start, Versions::default());
+    let joined = started.await.expect("start a member");
+    let votes = async || {
+        joined
+            .member
+            .voters()
+            .contains(&id)
+            .then_some(())
+            .ok_or("not yet")
+    };
     eventually("the member votes", votes).await;
-    member
+    joined
 }
 
 fn steering(member: &Member, data: &Path, sites: &Sites) -> Arc<Steering> {

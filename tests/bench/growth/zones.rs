@@ -5,13 +5,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
 
-use portolan_tests::{Daemon, Port, Process, dig, eventually};
-use serde_json::json;
+use portolan_tests::{Port, Process};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
 use super::plot::Plot;
-use crate::queries::ask;
+use crate::queries::{ask, embedded, serves};
 use crate::verdict::{Verdict, at_least};
 use crate::{SETTLE, median, progress};
 
@@ -34,20 +33,13 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> Pl
         let port = Port::reserve();
         let (_knot, daemon) = (
             knot(home.path(), &port, &zones),
-            embedded(home.path(), &zones).await,
+            embedded(home.path(), &zones, HOSTS).await,
         );
         let (ours, theirs) = (
             daemon.dns_address(),
             SocketAddr::from((Ipv4Addr::LOCALHOST, port.number())),
         );
-        eventually("the last zone is served", async || {
-            let last = format!("host-0.zone-{}.test", count - 1);
-            let serves = |server| !dig(server, &last, "A").is_empty();
-            (serves(ours) && serves(theirs))
-                .then_some(())
-                .ok_or("no answer")
-        })
-        .await;
+        serves(theirs, &zones, HOSTS).await;
         sleep(SETTLE).await;
         let file = home.path().join("queries");
         let queries = zones
@@ -72,31 +64,6 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> Pl
         }
     }
     plot
-}
-
-async fn embedded(home: &Path, zones: &[String]) -> Daemon {
-    let config = "[dns.rate]\nanswers_per_second = 0\n";
-    let mut daemon = Daemon::new(&home.join("member"), 1)
-        .config(config)
-        .with_dns();
-    daemon.start_ready().await;
-    let put = async |path: &str, body| {
-        let reply = daemon
-            .client()
-            .put(&format!("/api/v1/dns/{path}"), &body)
-            .await;
-        assert_eq!(reply.status, 200, "{}", reply.body);
-    };
-    put("providers/here", json!({"plugin": "local", "zones": zones})).await;
-    let record = |it| json!({"name": format!("host-{it}"), "type": "A", "ttl": 300, "values": ["192.0.2.1"]});
-    for zone in zones {
-        put(
-            &format!("zones/{zone}/records"),
-            json!({"records": Vec::from_iter((0..HOSTS).map(record))}),
-        )
-        .await;
-    }
-    daemon
 }
 
 fn knot(home: &Path, port: &Port, zones: &[String]) -> Process {
