@@ -10,7 +10,7 @@ RUNNER    := $(shell MAKEFLAGS= cargo nextest --version >/dev/null 2>&1 && echo 
 SUITES    := console api gateways monitoring
 
 .PHONY: $(SUITES) daemon screenshots openapi package package-test
-.PHONY: run test conformance examples wit fuzz doc sdk fixtures simulate faults bench gate lint format licences plugins targets packages powerdns valkey fmt clean
+.PHONY: run test conformance examples wit fuzz doc sdk fixtures simulate faults bench gate lint format licences plugins guests targets packages powerdns valkey fmt clean
 
 ## Build everything and start a group of one on 127.0.0.1:8420, its data in ./portolan-data, that also
 ## answers DNS queries on 127.0.0.1:8453, with the lines of examples/lines.txt. Plugins that are built anew run at once.
@@ -20,7 +20,7 @@ run: plugins
 	  target/debug/portolan serve --plugins $(DIST) --dns-listen 127.0.0.1:8453
 
 ## All tests: units, then the real daemon against real servers and real clients.
-test: packages plugins
+test: packages guests
 	cargo $(RUNNER) --workspace $(WRAPPER)
 	$(MAKE) --jobs=2 --keep-going --output-sync --no-print-directory $(SUITES)
 
@@ -101,10 +101,9 @@ faults:
 ## Compare with etcd and others in the same run: goals.md, growth.svg and etcd.json in target/bench. `BENCH=steer,idle`
 ## measures these parts alone: write, read, secure, probe, steer, move, vendor, large, query, plugin, watch, growth
 ## or idle. `BENCH=pause` takes an hour, and runs only on request.
-bench: packages plugins
+bench: packages guests
 	cargo build --release --workspace --bin portolan --bin bench
 ifneq ($(findstring plugin,$(or $(BENCH),plugin)),)
-	cargo build --target $(WASM) --profile plugin -p portolan-sandbox-guest
 	@mkdir -p target/examples; cd target/examples; for language in rust c js js-fetch python; do \
 	  [ -d $$language ] || ../release/portolan plugin new --lang $$language $$language; \
 	  ../release/portolan plugin build $$language || exit; done
@@ -135,6 +134,10 @@ plugins: targets
 	@mkdir -p $(DIST)
 	@for plugin in $(PLUGINS); do \
 	  cp -u "target/$(WASM)/plugin/portolan_$$(echo $$plugin | tr - _).wasm" $(DIST)/$$plugin.wasm; done
+
+## The two plugins that misbehave in the tests. With the others, so that no dependency gets other features.
+guests: plugins
+	cargo build --target $(WASM) --profile plugin $(patsubst %,-p portolan-%,$(PLUGINS) sandbox-guest sandbox-guest-policy)
 
 ## A .deb, an .rpm and an SBOM, in target/dist. `make package FORMATS=deb` needs no rpmbuild.
 package: plugins

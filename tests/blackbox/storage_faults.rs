@@ -147,7 +147,8 @@ async fn a_damaged_checkpoint_is_put_aside_and_rebuilt() {
 #[tokio::test]
 async fn the_disk_stays_bounded_however_often_keys_are_overwritten() {
     const KEYS: u64 = 1_000;
-    const OVERWRITES: u64 = 200_000;
+    // Four times what the disk may hold.
+    const OVERWRITES: u64 = 60_000;
     const VALUE_BYTES: usize = 1_000;
     const SNAPSHOT_AFTER: u64 = 2_000;
     const LOG_KEEP: u64 = 500;

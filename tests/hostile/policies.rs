@@ -7,8 +7,7 @@ use std::{
 };
 
 use crate::common::{
-    component, grants, guest_policy, manifest, opened, options, put, sandbox, shipped,
-    with_manifest,
+    built, component, grants, guest_policy, manifest, opened, options, put, sandbox, with_manifest,
 };
 use portolan_sandbox::{
     CallError, LoadError, MigrationPolicy, PluginKind, PolicyError, Sandbox, SandboxOptions,
@@ -87,7 +86,7 @@ fn snapshot() -> Snapshot {
 }
 
 async fn policy(sandbox: &Arc<Sandbox>, name: &str) -> MigrationPolicy {
-    let plugin = sandbox.load(shipped(name)).await.unwrap();
+    let plugin = sandbox.load(built(name)).await.unwrap();
     assert_eq!(plugin.kind(), PluginKind::MigrationPolicy);
     assert!(plugin.imports().iter().all(|import| {
         ["portolan:plugin/log@", "wasi:cli/", "wasi:io/"]
@@ -400,7 +399,7 @@ async fn a_policy_that_keeps_failing_is_left_alone_for_this_cluster() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_plugin_serves_as_what_it_is_alone() {
     let dir = tempfile::tempdir().unwrap();
-    put(dir.path(), "drain.wasm", &shipped("drain"));
+    put(dir.path(), "drain.wasm", &built("drain"));
     put(dir.path(), "dns.wasm", &component(&manifest("dns")));
     fs::write(dir.path().join("torn.wasm"), b"nonsense").unwrap();
     let plugins = opened(sandbox(options()), dir.path()).await;

@@ -10,7 +10,6 @@ use std::{
     net::IpAddr,
     path::{Path, PathBuf},
     pin::Pin,
-    process::Command,
     sync::Arc,
 };
 
@@ -63,38 +62,24 @@ fn target_tmp() -> PathBuf {
     PathBuf::from(env!("CARGO_TARGET_TMPDIR"))
 }
 
-/// The test plugin as built by cargo, in the common target directory because most of its
-/// dependencies are already there. Cargo's lock lets concurrent tests share one build.
+/// The misbehaving provider.
 pub(crate) fn guest() -> Vec<u8> {
-    built("portolan-sandbox-guest", "dev")
+    built("sandbox-guest")
 }
 
 /// The misbehaving migration policy.
 pub(crate) fn guest_policy() -> Vec<u8> {
-    built("portolan-sandbox-guest-policy", "dev")
+    built("sandbox-guest-policy")
 }
 
-/// A released plugin, with its manifest.
-pub(crate) fn shipped(plugin: &str) -> Vec<u8> {
-    built(&format!("portolan-{plugin}"), "plugin")
-}
-
-fn built(package: &str, profile: &str) -> Vec<u8> {
-    let target = target_tmp().join("..");
-    let status = Command::new(env!("CARGO"))
-        .args(["build", "--quiet", "--package", package])
-        .args(["--target", "wasm32-wasip2", "--profile", profile])
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .env("CARGO_TARGET_DIR", &target)
-        .status()
-        .unwrap();
-    assert!(status.success(), "{package} does not build");
-    let directory = if profile == "dev" { "debug" } else { profile };
+/// A component with its manifest, if it has one.
+pub(crate) fn built(name: &str) -> Vec<u8> {
     let file = format!(
-        "wasm32-wasip2/{directory}/{}.wasm",
-        package.replace('-', "_")
+        "../wasm32-wasip2/plugin/portolan_{}.wasm",
+        name.replace('-', "_")
     );
-    std::fs::read(target.join(file)).unwrap()
+    std::fs::read(target_tmp().join(file))
+        .unwrap_or_else(|error| panic!("cannot read {name}: {error}; run `make guests`"))
 }
 
 pub(crate) fn manifest(name: &str) -> Value {
