@@ -84,7 +84,7 @@ fn a_file_without_certificates_is_refused_at_the_start() {
     let dir = tempfile::tempdir().unwrap();
     let (missing, empty) = (dir.path().join("missing.pem"), dir.path().join("empty.pem"));
     std::fs::write(&empty, "no certificate").unwrap();
-    for (file, reason) in [(missing, "No such file"), (empty, "no certificate in PEM")] {
+    for (file, reason) in [(missing, "No such file"), (empty, "there is none in PEM")] {
         let setup = Sandbox::new(trusting(&file), &prometheus::Registry::new());
         let error = setup.err().expect("must be refused").to_string();
         let expected = format!("sandbox option `extra_ca_file`: {}: ", file.display());

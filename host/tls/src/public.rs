@@ -1,15 +1,14 @@
 //! Trust in other people's servers: the authorities of the operating system, and those that the operator adds.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
 use rustls::client::danger::ServerCertVerifier;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_platform_verifier::Verifier;
 
-use crate::provider;
+use crate::{provider, read_certificates};
 
 /// Why no server can be verified.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -44,12 +43,8 @@ pub fn public_verifier(
         path: file.to_owned(),
         reason,
     };
-    let extra: Vec<_> = CertificateDer::pem_file_iter(file)
-        .and_then(Iterator::collect)
-        .map_err(|error| unusable(error.to_string()))?;
-    if extra.is_empty() {
-        return Err(unusable("holds no certificate in PEM".to_owned()));
-    }
+    let text = fs::read(file).map_err(|error| unusable(error.to_string()))?;
+    let extra = read_certificates(&text).map_err(|error| unusable(error.to_string()))?;
     let verifier = Verifier::new_with_extra_roots(extra, provider());
     Ok(Arc::new(
         verifier.map_err(|error| unusable(error.to_string()))?,

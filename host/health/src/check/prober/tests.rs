@@ -73,7 +73,7 @@ fn options_that_cannot_be_are_refused_at_the_start() {
         (command("lag", &[]), "`commands.lag`: names no program"),
         (command("lag", &[""]), "`commands.lag`: names no program"),
         (command("a b", &["x"]), "`a b` cannot name a command"),
-        (authority(&empty), "holds no certificate in PEM"),
+        (authority(&empty), "there is none in PEM"),
         (authority(&dir.path().join("missing")), "No such file"),
     ];
     for (options, words) in cases {
