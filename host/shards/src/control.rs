@@ -37,7 +37,8 @@ use crate::names::Place;
 use crate::shards::Shards;
 
 /// The leader looks for new clusters this long after the store has changed. Meanwhile the request that has created one
-/// gives its nodes their first topology: that is no repair.
+/// gives its nodes their first topology. It may run on any member, so the leader cannot wait for it: if it takes longer,
+/// the leader pushes, too, which is harmless and is reported as a repair.
 const LOOK_FOR_CLUSTERS: Duration = Duration::from_millis(500);
 /// How long running tasks may take to end when this member stops leading or shuts down.
 const WIND_UP: Duration = Duration::from_secs(3);

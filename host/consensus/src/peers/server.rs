@@ -147,6 +147,7 @@ async fn serve(
     }
 }
 
+/// Unlike its caller, it is not generic, so [`answer`] is compiled once, and not for each kind of connection.
 fn answer_in_task(member: Member, session: Arc<Session>, frame: Frame, queue: mpsc::Sender<Bytes>) {
     tokio::spawn(async move {
         let reply = Frame {
