@@ -34,6 +34,7 @@ mod report;
 mod restart;
 mod rounds;
 mod secure;
+mod steal;
 mod steer;
 mod system;
 mod targets;

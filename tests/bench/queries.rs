@@ -14,6 +14,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::median;
+use crate::steal::undisturbed;
 
 /// The zone that the harness gives BIND and Knot.
 const ZONE: &str = "example.com";
@@ -114,6 +115,10 @@ fn address(number: usize) -> String {
 
 /// Queries that a server answers in a second; panics if it leaves more than a few unanswered.
 pub(crate) fn ask(server: SocketAddr, queries: &Path, options: &[&str]) -> f64 {
+    undisturbed(|| dnsperf(server, queries, options))
+}
+
+fn dnsperf(server: SocketAddr, queries: &Path, options: &[&str]) -> f64 {
     let output = Command::new("dnsperf")
         .args([
             "-s",

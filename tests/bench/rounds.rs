@@ -5,6 +5,7 @@ use std::time::Duration;
 use portolan_tests::{Load, Measured};
 use serde::Serialize;
 
+use crate::steal::undisturbed;
 use crate::system::{Operation, System};
 use crate::{Arguments, median, progress};
 
@@ -94,7 +95,7 @@ async fn one(
     let keys = arguments.keys;
     let load = Load::new(&leader, clients, move |rng| make(rng.below(keys)));
     let time = Duration::from_secs_f64(arguments.seconds);
-    let measured = load.measure(WARM_UP, time, || system.cpu_seconds());
+    let measured = undisturbed(|| load.measure(WARM_UP, time, || system.cpu_seconds()));
     assert_eq!(
         measured.refused,
         0,

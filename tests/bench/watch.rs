@@ -13,6 +13,7 @@ use tokio::io::AsyncBufReadExt as _;
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::sleep;
 
+use crate::steal::undisturbed;
 use crate::system::{Operation, System};
 use crate::{Arguments, SETTLE, median, progress};
 
@@ -65,10 +66,11 @@ pub(crate) async fn measure(directory: &Path, arguments: &Arguments) -> Vec<Watc
                 let measured = block_in_place(|| load.measure(WARM_UP, time, || 0.0));
                 measured.answered as f64 / measured.elapsed.as_secs_f64()
             };
-            case.writes_alone_per_s.push(write());
+            case.writes_alone_per_s.push(undisturbed(write));
             let (mut readers, bytes) = watch(&addresses[leader], &prefix, watchers).await;
-            case.writes_watched_per_s.push(write());
-            let megabytes = bytes.load(Ordering::Relaxed) as f64 / 1e6;
+            let (writes, sent) = undisturbed(|| (write(), bytes.swap(0, Ordering::Relaxed)));
+            case.writes_watched_per_s.push(writes);
+            let megabytes = sent as f64 / 1e6;
             case.delivered_mb_per_s
                 .push(megabytes / (WARM_UP + time).as_secs_f64());
             case.cut_off += std::iter::from_fn(|| readers.try_join_next()).count();

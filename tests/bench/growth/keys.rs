@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use super::plot::Plot;
 use crate::report::MEBIBYTE;
+use crate::steal::undisturbed;
 use crate::system::{Operation, System};
 use crate::verdict::{Verdict, at_most};
 use crate::watch::{group_for_watchers, watch};
@@ -73,6 +74,6 @@ async fn rate(system: &System, operation: Operation, keys: u64) -> f64 {
     let make = system.requests(operation, &leader);
     let load = Load::new(&leader, 64, move |rng| make(rng.below(keys)));
     let [warm_up, time] = [500, 3_000].map(Duration::from_millis);
-    let measured = block_in_place(|| load.measure(warm_up, time, || 0.0));
+    let measured = block_in_place(|| undisturbed(|| load.measure(warm_up, time, || 0.0)));
     measured.answered as f64 / measured.elapsed.as_secs_f64() / 1e3
 }

@@ -50,6 +50,7 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
         }
         let plan = median(plans.clone());
         let live = daemon.sum("portolan_store_live_bytes", "").await;
+        assert!(live > 0.0, "the size of the store is not reported");
         time.add("planned", plan);
         memory.add("resident", resident / MEBIBYTE);
         memory.add("at most, during a plan", most / MEBIBYTE);
