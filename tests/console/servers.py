@@ -41,9 +41,9 @@ class Standby(Daemon):
         self.code = (self.folder / "data/tls/standby.code").read_text().strip()
 
     def is_ready(self):
-        """Ready to be added: `/readyz` fails until then."""
+        """Ready to be added: `/readyz` fails until then, and `/healthz` answers before it has its code."""
         assert self.process.poll() is None, self.log.read_text()
-        return self.call("GET", "/healthz") is not None
+        return self.call("GET", "/metrics") is not None
 
 
 class Web(Process):
