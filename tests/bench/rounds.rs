@@ -95,14 +95,16 @@ async fn one(
     let keys = arguments.keys;
     let load = Load::new(&leader, clients, move |rng| make(rng.below(keys)));
     let time = Duration::from_secs_f64(arguments.seconds);
-    let measured = undisturbed(|| load.measure(WARM_UP, time, || system.cpu_seconds()));
-    assert_eq!(
-        measured.refused,
-        0,
-        "{} refused requests: the rate means nothing",
-        system.name()
-    );
-    measured
+    undisturbed(|| {
+        let measured = load.measure(WARM_UP, time, || system.cpu_seconds());
+        assert_eq!(
+            measured.refused,
+            0,
+            "{} refused requests: the rate means nothing",
+            system.name()
+        );
+        measured
+    })
 }
 
 fn summarise(system: &'static str, rounds: &[Measured]) -> Numbers {
