@@ -108,16 +108,15 @@ async fn one(
 }
 
 fn summarise(system: &'static str, rounds: &[Measured]) -> Numbers {
-    let rate = |round: &Measured| round.answered as f64 / round.elapsed.as_secs_f64();
     let cpu = |round: &Measured| round.cpu_seconds * 1e4 / round.answered as f64;
     let over_rounds = |value: &dyn Fn(&Measured) -> f64| median(rounds.iter().map(value).collect());
     Numbers {
         system,
-        per_second: over_rounds(&rate),
+        per_second: over_rounds(&Measured::per_second),
         p50_ms: over_rounds(&|round| round.latency.value_at_quantile(0.50) as f64 / 1e3),
         p99_ms: over_rounds(&|round| round.latency.value_at_quantile(0.99) as f64 / 1e3),
         cpu_per_10k: over_rounds(&cpu),
         cpu_rounds: rounds.iter().map(cpu).collect(),
-        rounds: rounds.iter().map(rate).collect(),
+        rounds: rounds.iter().map(Measured::per_second).collect(),
     }
 }

@@ -62,10 +62,7 @@ pub(crate) async fn measure(directory: &Path, arguments: &Arguments) -> Vec<Watc
             let endpoint = system.endpoint(leader);
             let make = system.requests(Operation::Write, &endpoint);
             let load = Load::new(&endpoint, CLIENTS, move |rng| make(rng.below(keys)));
-            let write = || {
-                let measured = block_in_place(|| load.measure(WARM_UP, time, || 0.0));
-                measured.answered as f64 / measured.elapsed.as_secs_f64()
-            };
+            let write = || block_in_place(|| load.measure(WARM_UP, time, || 0.0)).per_second();
             case.writes_alone_per_s.push(undisturbed(write));
             let (mut readers, bytes) = watch(&addresses[leader], &prefix, watchers).await;
             let (writes, sent) = undisturbed(|| (write(), bytes.swap(0, Ordering::Relaxed)));

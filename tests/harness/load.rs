@@ -62,6 +62,13 @@ pub struct Measured {
     pub latency: Histogram<u64>,
 }
 
+impl Measured {
+    /// Answered requests per second.
+    pub fn per_second(&self) -> f64 {
+        self.answered as f64 / self.elapsed.as_secs_f64()
+    }
+}
+
 impl Load {
     /// `clients` keep-alive connections to `endpoint`, each sending what `make` makes.
     pub fn new(

@@ -75,5 +75,5 @@ async fn rate(system: &System, operation: Operation, keys: u64) -> f64 {
     let load = Load::new(&leader, 64, move |rng| make(rng.below(keys)));
     let [warm_up, time] = [500, 3_000].map(Duration::from_millis);
     let measured = block_in_place(|| undisturbed(|| load.measure(warm_up, time, || 0.0)));
-    measured.answered as f64 / measured.elapsed.as_secs_f64() / 1e3
+    measured.per_second() / 1e3
 }
