@@ -28,8 +28,8 @@
 //!    for two intervals, holds nothing any more and starts again at rule 2.
 //! 6. **The group comes first.** A member that has a quorum while a voter is missing shows `group`. A site
 //!    that sees this claims nothing and releases everything. The leader calls [`Survivor::group_may_move`]
-//!    before it writes. When every voter is back, the values are removed and the deeds are handed over to the
-//!    group.
+//!    before it writes. A member that finds the group again hands its deeds over, and the group waits up to
+//!    three intervals for that ([`Survivor::is_free`]). When every voter is back, the values are removed.
 //!
 //! # What counts as a sign of life
 //!

@@ -62,6 +62,7 @@ pub struct Survivor {
     /// Whether the group is whole and nothing is left to do.
     pub(super) rested: bool,
     pub(super) deeds: Vec<Deed>,
+    /// Whether deeds were handed back, and the answer is awaited.
     pub(super) handed_back: bool,
     pub(super) remembered: Memory,
     /// Whether the memory may have changed since it was last stored.
@@ -185,15 +186,23 @@ impl Survivor {
         self.stakes.get(&at) == Some(&Stake::Holding) && self.lease_runs(now_ms)
     }
 
-    /// Whether this member has a quorum, does not claim the line, and has no write in flight that concerns
-    /// lines.
+    /// Whether this member has a quorum, does not claim the line, has no write in flight that concerns lines,
+    /// and has told the group which lines it moved.
     pub fn is_free(&self, line: &LineKey, now_ms: u64) -> bool {
         let claimed = self
             .plan
             .position(line)
             .is_some_and(|at| self.stakes.contains_key(&at));
         let former_life_is_over = now_ms >= self.started_ms + self.plan.timing.flight;
-        self.quorum.stands() && !claimed && former_life_is_over && self.lines_are_quiet(now_ms)
+        let is_done = former_life_is_over && self.lines_are_quiet(now_ms);
+        self.quorum.stands() && !claimed && is_done && !self.has_moves_to_tell(now_ms)
+    }
+
+    /// Whether the group should wait for deeds. Without them it would take a moved record for drift. It does
+    /// not wait for long: serving the lines matters more than their history.
+    fn has_moves_to_tell(&self, now_ms: u64) -> bool {
+        let moved = self.deeds.iter().any(Deed::is_move) || !self.unsure.is_empty();
+        moved && now_ms < self.quorum_ms + self.plan.timing.patience()
     }
 
     /// Whether the group may write this line's records. The leader asks right before each write. True if
@@ -250,8 +259,9 @@ impl Survivor {
                     .answered(&self.plan.timing, now_ms, id, answer);
                 self.take_pointed(now_ms, id, answer);
             }
-            Input::Merged(seq) => {
-                self.deeds.retain(|deed| deed.seq > seq);
+            Input::Merged(merged) => {
+                self.deeds.retain(|deed| !merged.contains(deed));
+                self.handed_back = false;
                 self.learned = true;
             }
         }

@@ -99,8 +99,8 @@ pub enum Input {
     Read(CallId, Option<Zone>),
     /// The answer to [`Order::Publish`], [`Order::Withdraw`] or [`Order::Point`].
     Answered(CallId, Answer),
-    /// The answer to [`Order::HandBack`]: the deeds up to this sequence are in the group's history.
-    Merged(u64),
+    /// The answer to [`Order::HandBack`]: these deeds are in the group's history.
+    Merged(Vec<Deed>),
 }
 
 /// What the caller has to do. The orders of one step are started in this order. None waits for the answer to
@@ -181,6 +181,13 @@ pub struct Deed {
     pub what: What,
     /// The provider's time in its last reply, in seconds since 1970. It is only shown to people.
     pub at: Option<u64>,
+}
+
+impl Deed {
+    /// Whether it changed a record.
+    pub fn is_move(&self) -> bool {
+        matches!(self.what, What::Pointed { .. })
+    }
 }
 
 /// What a [`Deed`] is.

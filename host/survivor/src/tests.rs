@@ -86,13 +86,62 @@ fn whenever_it_heals_each_line_has_one_owner_and_there_is_one_history() {
         assert_eq!(owners(&world), [BJ, SH], "step {step}");
         assert!(world.judge.takeovers <= 1, "step {step}");
         assert_eq!(world.judge.takeovers, world.judge.returns, "step {step}");
-        let pointed = world
-            .history
-            .iter()
-            .filter(|deed| deed.site.as_str() == "sh");
-        let pointed = pointed.filter(|deed| matches!(deed.what, crate::What::Pointed { .. }));
-        assert_eq!(pointed.count(), world.judge.takeovers, "step {step}");
+        assert_eq!(moves_told(&world, SH), world.judge.takeovers, "step {step}");
     }
+}
+
+/// How many moves of a site the group's history has.
+fn moves_told(world: &World, at: usize) -> usize {
+    let moves = world.history.iter().filter(|deed| deed.is_move());
+    moves
+        .filter(|deed| deed.site == world.setup.sites[at])
+        .count()
+}
+
+/// Runs until something holds, and stops right after that.
+fn pass_until(world: &mut World, holds: impl Fn(&World) -> bool) {
+    let end = world.now + 100 * INTERVAL;
+    while !holds(world) {
+        assert!(world.now < end, "it never happens");
+        world.run_until(world.now + INTERVAL / 100);
+        world.judge.verdict().unwrap();
+    }
+}
+
+/// One site has just taken the line of the other, and they find each other again.
+fn healed_after_a_takeover(mut world: World) -> World {
+    cut(&mut world);
+    world.kill(BJ);
+    pass_until(&mut world, |world| world.judge.takeovers == 1);
+    world.sites[SH].link = Link::Good;
+    world.revive(BJ);
+    world.heal();
+    world
+}
+
+#[test]
+fn a_line_is_not_free_before_the_group_knows_that_it_was_moved() {
+    for seed in 0..200 {
+        let mut world = two(seed);
+        // Then the answer to the move may be lost, and only a later read tells.
+        if seed % 2 == 0 {
+            world.sites[SH].link = Link::Bad;
+        }
+        let mut world = healed_after_a_takeover(world);
+        pass_until(&mut world, |world| world.is_free(SH, 0));
+        assert_eq!(moves_told(&world, SH), 1, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_history_that_cannot_be_written_does_not_keep_a_line() {
+    let mut world = two(6);
+    world.merge_time = 1_000 * INTERVAL;
+    let mut world = healed_after_a_takeover(world);
+    pass(&mut world, 2);
+    assert!(!world.is_free(SH, 0));
+    pass(&mut world, 3);
+    assert!(world.is_free(SH, 0));
 }
 
 #[test]

@@ -260,11 +260,10 @@ impl ZoneRunner {
             Order::HandBack(deeds) => {
                 let steering = Arc::clone(&self.steering);
                 running.calls.spawn(async move {
-                    let last = deeds.iter().map(|deed| deed.seq).max();
                     steering
                         .merge_deeds(&zone, &deeds, &reading.zone_plan)
                         .await;
-                    Input::Merged(last.unwrap_or(0))
+                    Input::Merged(deeds)
                 })
             }
             Order::Remember(_) => return,

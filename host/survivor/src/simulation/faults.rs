@@ -230,6 +230,17 @@ impl World {
             }
         }
         self.check_peace();
+        self.check_history();
+    }
+
+    fn check_history(&mut self) {
+        for at in 0..self.sites.len() {
+            let machine = self.sites[at].machine.as_ref();
+            if self.quorum(at).stands() && machine.is_some_and(|it| !it.deeds.is_empty()) {
+                self.judge
+                    .fail(format!("at the end deeds of {at} are not merged"));
+            }
+        }
     }
 
     fn check_peace(&mut self) {
@@ -245,6 +256,14 @@ impl World {
             self.judge
                 .fail(format!("at the end values of {left:?} are left"));
         }
+    }
+
+    pub(crate) fn is_free(&self, at: usize, line: usize) -> bool {
+        let site = &self.sites[at];
+        let (line, clock) = (&self.setup.lines[line].key, site.clock(self.now));
+        site.machine
+            .as_ref()
+            .is_some_and(|it| it.is_free(line, clock))
     }
 
     pub(crate) fn holds(&self, at: usize, line: usize) -> bool {

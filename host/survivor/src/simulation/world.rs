@@ -61,6 +61,7 @@ pub(crate) enum Event {
     ReadAt(usize, u32, CallId),
     Arrive(Write, Option<(usize, u32, CallId)>),
     Tell(usize, u32, Input, u64),
+    Merge(usize, u32, Vec<Deed>),
     Fault,
     Replay(usize),
 }
@@ -79,6 +80,8 @@ pub(crate) struct World {
     /// Everything may take this many times as long as promised.
     pub(crate) overdue: u64,
     pub(crate) history: BTreeSet<Deed>,
+    /// How long an attempt to merge deeds takes.
+    pub(crate) merge_time: u64,
     group_floor: u64,
     /// Values that were written before, for replays.
     pub(crate) recorded: Vec<(usize, String)>,
@@ -117,6 +120,7 @@ impl World {
             flaw,
             overdue: 1,
             history: BTreeSet::new(),
+            merge_time: INTERVAL / 4,
             group_floor: 0,
             recorded: vec![],
             memory_lost: false,
@@ -190,6 +194,7 @@ impl World {
                     self.step(at, input);
                 }
             }
+            Event::Merge(at, life, deeds) => self.merge(at, life, deeds),
             Event::Fault => self.fault(),
             Event::Replay(at) => self.replay(at),
         }
@@ -208,7 +213,7 @@ impl World {
         for order in orders {
             match order {
                 Order::Remember(memory) => self.sites[at].memory = memory,
-                Order::HandBack(deeds) => self.merge(at, deeds),
+                Order::HandBack(deeds) => self.merge_soon(at, deeds),
                 order => {
                     let delay = match self.random.random_range(0..10) {
                         0 => self.random.random_range(0..self.setup.flight * 2),
@@ -221,15 +226,22 @@ impl World {
         }
     }
 
-    fn merge(&mut self, at: usize, deeds: Vec<Deed>) {
-        if !self.quorum(at).stands() {
+    fn merge_soon(&mut self, at: usize, deeds: Vec<Deed>) {
+        let life = self.sites[at].life;
+        self.after(self.merge_time, Event::Merge(at, life, deeds));
+    }
+
+    fn merge(&mut self, at: usize, life: u32, deeds: Vec<Deed>) {
+        if self.sites[at].life != life {
             return;
+        }
+        if !self.quorum(at).stands() {
+            return self.merge_soon(at, deeds);
         }
         let last = deeds.iter().map(|deed| deed.seq).max().unwrap_or(0);
         self.group_floor = self.group_floor.max(last);
-        self.history.extend(deeds);
-        let life = self.sites[at].life;
-        self.after(10, Event::Tell(at, life, Input::Merged(last), 0));
+        self.history.extend(deeds.iter().cloned());
+        self.after(10, Event::Tell(at, life, Input::Merged(deeds), 0));
     }
 
     pub(crate) fn quorum(&self, at: usize) -> Quorum {
