@@ -1,9 +1,8 @@
 //! The documents that steering stores for bindings and zones. `keys` lists them and all others.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 
-use bytes::Bytes;
 use portolan_consensus::documents::Document;
 pub(crate) use portolan_consensus::documents::encode;
 use portolan_dns::{
@@ -11,10 +10,10 @@ use portolan_dns::{
 };
 use portolan_keyring::SealedDocuments;
 use portolan_sandbox::HostGrant;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::history::HistoryEntry;
 use crate::pieces::Piece;
 use crate::webhooks::SealedWebhook;
 
@@ -185,64 +184,6 @@ impl OwnedSets {
     }
 }
 
-/// A change that was made to a record set.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct HistoryEntry {
-    /// Milliseconds since 1970.
-    pub at_ms: u64,
-    /// The ID of the member that led then.
-    pub by: u64,
-    /// `create`, `update` or `delete`.
-    pub action: String,
-    /// The record set.
-    pub key: RecordKey,
-    /// Its data before.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub before: Option<RecordData>,
-    /// Its data after.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub after: Option<RecordData>,
-    /// Why.
-    pub reason: String,
-}
-
-/// The last changes of a zone, oldest first.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct History {
-    /// At most [`History::KEPT`].
-    pub(crate) entries: VecDeque<HistoryEntry>,
-}
-
-impl History {
-    /// How many changes are kept: enough to look back at a bad night, and small enough to be rewritten with
-    /// each change.
-    pub(crate) const KEPT: usize = 200;
-
-    /// The largest history document. Record sets can be large, and their history must not keep the zone from
-    /// being updated.
-    const MAX_BYTES: usize = 512 << 10;
-
-    /// Adds a change, and drops the oldest if there are too many.
-    pub(crate) fn push(&mut self, entry: HistoryEntry) {
-        self.entries.push_back(entry);
-        while self.entries.len() > Self::KEPT {
-            self.entries.pop_front();
-        }
-    }
-
-    /// The text to store, without the oldest changes if it would be too large.
-    pub(crate) fn encode(&mut self) -> Bytes {
-        loop {
-            let text = encode(self);
-            if text.len() <= Self::MAX_BYTES || self.entries.is_empty() {
-                return text;
-            }
-            let half = self.entries.len().div_ceil(2);
-            self.entries.drain(..half);
-        }
-    }
-}
-
 impl Piece for WantedSets {
     const PREFIX: &'static str = "wanted/";
 }
@@ -265,35 +206,12 @@ impl Document for ZoneRecords {
     const VERSION: u32 = 2;
 }
 impl Document for OwnedSets {}
-impl Document for History {}
 
 #[cfg(test)]
 mod tests {
     use portolan_dns::RecordValue;
 
     use super::*;
-
-    #[test]
-    fn history_keeps_the_newest() {
-        let mut history = History::default();
-        let key: RecordKey = serde_json::from_value(serde_json::json!(
-            {"name": "www.example.com", "type": "A", "line": "default", "set_id": ""}
-        ))
-        .unwrap();
-        for at_ms in 0..=History::KEPT as u64 {
-            history.push(HistoryEntry {
-                at_ms,
-                by: 1,
-                action: "create".into(),
-                key: key.clone(),
-                before: None,
-                after: None,
-                reason: "not in the zone".into(),
-            });
-        }
-        assert_eq!(history.entries.len(), History::KEPT);
-        assert_eq!(history.entries.front().map(|entry| entry.at_ms), Some(1));
-    }
 
     #[test]
     fn a_change_without_the_group_is_ours_where_it_follows_upon_our_last() {

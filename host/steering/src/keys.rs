@@ -7,7 +7,7 @@
 //! | `zone/<zone>` | `ZoneRecords`: that the zone has desired records, and how many | operators |
 //! | `wanted/<zone>/<name>` | `WantedSets`: the desired record sets at a name | operators |
 //! | `ours/<zone>/<name>` | `OwnedSets`: the owned record sets at a name | the leader |
-//! | `history/<zone>` | `History`: the last changes | the leader |
+//! | `history/<zone>` | `History`: the last changes | the leader, and the members of sites in survivor mode |
 //! | `status/<zone>` | `ZoneStatus`: the state of the zone | the leader |
 //! | `site/<code in lower case>` | `Site` | operators |
 //! | `service/<name>` | `Service` | operators |

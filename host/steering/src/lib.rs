@@ -17,7 +17,7 @@
 //! What is stored:
 //!
 //! * `keys`, `documents`, `store`: the keys and the documents. `pieces`: one document for each name of a
-//!   zone.
+//!   zone. `history`: its last changes.
 //! * `world`: the documents on sites and services; `follow` keeps them in memory on every member.
 //!
 //! What every member does:
@@ -51,6 +51,7 @@ mod documents;
 mod error;
 mod events;
 mod follow;
+mod history;
 mod input;
 mod judge;
 mod keys;
@@ -88,9 +89,10 @@ pub use alarm::CONDITIONS;
 pub use bindings::{AccountZones, BindingSpec, BindingView};
 pub use checks::CheckView;
 pub use clusters::{Clusters, NoClusters};
-pub use documents::{Binding, HistoryEntry, SEALED};
+pub use documents::{Binding, SEALED};
 pub use error::{ErrorKind, SteeringError};
 pub use events::{EventKind, SteeringEvent};
+pub use history::HistoryEntry;
 pub use options::SteeringOptions;
 pub use overview::Overview;
 pub use plan_view::{ActionView, PlanView, RefusalView};

@@ -14,10 +14,9 @@ use serde_json::Value;
 
 pub use self::records::RecordsSpec;
 use self::records::{RecordSpec, check};
-use crate::documents::{
-    AskedFor, History, HistoryEntry, Serves, ServicesAt, WantedSets, ZoneRecords, encode,
-};
+use crate::documents::{AskedFor, Serves, ServicesAt, WantedSets, ZoneRecords, encode};
 use crate::error::SteeringError;
+use crate::history::{History, HistoryEntry};
 use crate::input::{self, zone_name};
 use crate::keys;
 use crate::pieces::{self, Piece, Pieces, Write};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use portolan_consensus::{Consistency, Space, now_ms};
+use portolan_consensus::now_ms;
 use portolan_dns::ownership;
 use portolan_dns::{Action, DomainName, Outcome, ProviderError, RecordSet, ZoneName};
 use tokio::time::Instant;
@@ -10,11 +10,11 @@ use tokio::time::Instant;
 use super::Left;
 use crate::binding_queue::backoff;
 use crate::books::Books;
-use crate::documents::{History, HistoryEntry};
 use crate::error::SteeringError;
-use crate::keys;
+use crate::history::{History, HistoryEntry};
 use crate::pieces;
 use crate::steering::Steering;
+use crate::store::until_settled;
 use crate::survey::Survey;
 use crate::zone_memory::ZoneMemory;
 
@@ -114,21 +114,11 @@ impl Steering {
         if !results.iter().any(|(_, result)| is_made(result)) {
             return Ok(());
         }
-        let history_key = keys::history(zone);
-        // Only the leader writes it, guarded by the owned record sets. A damaged history starts anew.
-        let history = self
-            .store
-            .load::<History>(&history_key, Consistency::Stale)
-            .await;
-        let mut history = history
-            .ok()
-            .flatten()
-            .map(|it| it.document)
-            .unwrap_or_default();
+        let mut entries = Vec::new();
         for (action, result) in results {
             ownership::learn(&mut books.owned, action, result, now_ms());
             if matches!(result, Ok(Outcome::Applied)) {
-                history.push(HistoryEntry {
+                entries.push(HistoryEntry {
                     at_ms: now_ms(),
                     by: self.member.id(),
                     action: action.kind.as_str().to_owned(),
@@ -143,13 +133,23 @@ impl Steering {
         let names = made.map(|(action, _)| action.key.name.clone()).collect();
         let writes = books.at(&names, &survey.place);
         let mut txns = pieces::transactions(zone, &writes, |txn, _| txn);
-        if let Some((last, _)) = txns.last_mut() {
-            let txn = std::mem::take(last);
-            *last = txn.put(Space::Steering, history_key, history.encode());
-        }
+        let Some((last, last_writes)) = txns.pop() else {
+            return Ok(());
+        };
         for (txn, some) in txns {
             books.were_written(some, self.store.commit(txn).await?);
         }
+        let commit_with_history = || async {
+            let add = |history: &mut History| {
+                let newest = entries.len().saturating_sub(History::KEPT);
+                for entry in &entries[newest..] {
+                    history.push(entry.clone());
+                }
+            };
+            let txn = self.with_history(last.clone(), zone, add).await?;
+            Ok::<_, SteeringError>(self.store.commit(txn).await?)
+        };
+        books.were_written(last_writes, until_settled(commit_with_history).await?);
         Ok(())
     }
 }

@@ -11,14 +11,15 @@ use tokio::time::sleep;
 
 use super::merged::Merged;
 use super::plans::ZonePlan;
-use crate::documents::{History, HistoryEntry, OwnedSets, encode};
+use crate::documents::{OwnedSets, encode};
 use crate::error::SteeringError;
 use crate::events::EventKind;
+use crate::history::{History, HistoryEntry};
 use crate::keys;
 use crate::pieces::{self, Write};
 use crate::scope::Scope;
 use crate::steering::Steering;
-use crate::store::revision_of;
+use crate::store::{revision_of, until_settled};
 
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
@@ -26,7 +27,7 @@ const RETRY: Duration = Duration::from_secs(1);
 impl Steering {
     /// Merges deeds into the group's history, and retries until that works.
     pub(super) async fn merge_deeds(&self, zone: &ZoneName, deeds: &[Deed], plan: &ZonePlan) {
-        while let Err(error) = self.try_to_merge(zone, deeds, plan).await {
+        while let Err(error) = until_settled(|| self.try_to_merge(zone, deeds, plan)).await {
             tracing::debug!(%zone, %error, "deeds not merged yet");
             sleep(RETRY).await;
         }
@@ -43,20 +44,19 @@ impl Steering {
         let stored = self.store.load::<Merged>(&key, consistency).await?;
         let revision = revision_of(&stored);
         let mut merged = stored.map(|it| it.document).unwrap_or_default();
+        let told_before = merged.clone();
         let new = merged.take(deeds);
         if new.is_empty() {
             return Ok(());
         }
-        let history_key = keys::history(zone);
-        let history = self
-            .store
-            .load::<History>(&history_key, consistency)
-            .await?;
-        let history_revision = revision_of(&history);
-        let mut history = history.map(|it| it.document).unwrap_or_default();
-        let entries = new.iter().filter_map(|deed| self.entry(deed, plan));
-        let entries: Vec<HistoryEntry> = entries.collect();
-        let names = entries.iter().map(|entry| entry.key.name.clone());
+        // Each site tells its own deeds, so a move may be told after one that followed it.
+        let moves = new.iter().filter_map(|deed| {
+            let later = told_before.moves_after(deed);
+            let later = later.filter_map(|deed| self.entry(deed, plan));
+            Some((self.entry(deed, plan)?, later.collect()))
+        });
+        let moves: Vec<(HistoryEntry, Vec<HistoryEntry>)> = moves.collect();
+        let names = moves.iter().map(|(entry, _)| entry.key.name.clone());
         let scope = Scope::Names(names.collect());
         let owned = self.pieces::<OwnedSets>(zone, &scope, Consistency::Stale);
         let owned = owned.await?;
@@ -64,17 +64,21 @@ impl Steering {
             .iter()
             .map(|(name, piece)| (name, piece.clone()))
             .collect();
-        for entry in &entries {
+        for (entry, later) in &moves {
             if let Some(ours) = ours.get_mut(&entry.key.name) {
                 ours.follow(entry);
+                later.iter().for_each(|later| ours.follow(later));
             }
-            history.push(entry.clone());
         }
-        let mut txn = Txn::new()
+        let txn = Txn::new()
             .guard(Space::Steering, key.as_str(), revision)
-            .put(Space::Steering, key, encode(&merged))
-            .guard(Space::Steering, history_key.as_str(), history_revision)
-            .put(Space::Steering, history_key, history.encode());
+            .put(Space::Steering, key, encode(&merged));
+        let add = |history: &mut History| {
+            for (entry, later) in moves {
+                history.insert_before(entry, &later);
+            }
+        };
+        let mut txn = self.with_history(txn, zone, add).await?;
         for (name, after) in ours {
             let write = Write {
                 name: name.clone(),

@@ -1,6 +1,7 @@
 //! What sites did in a zone while the group had no quorum.
 
 use std::collections::BTreeSet;
+use std::ops::Bound;
 
 use portolan_consensus::documents::Document;
 use portolan_survivor::Deed;
@@ -20,6 +21,12 @@ pub(crate) struct Merged {
 impl Document for Merged {}
 
 impl Merged {
+    /// The moves of a deed's line that followed it, in order.
+    pub(super) fn moves_after<'a>(&'a self, deed: &'a Deed) -> impl Iterator<Item = &'a Deed> {
+        let later = self.deeds.range((Bound::Excluded(deed), Bound::Unbounded));
+        later.filter(|it| it.line == deed.line && it.is_move())
+    }
+
     /// Merges deeds. Returns the new ones, in order.
     pub(super) fn take(&mut self, deeds: &[Deed]) -> Vec<Deed> {
         let given: BTreeSet<&Deed> = deeds.iter().collect();

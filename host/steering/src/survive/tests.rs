@@ -1,13 +1,15 @@
-//! The plans of survivor mode.
+//! The plans of survivor mode, and the merging of deeds.
 
 use portolan_consensus::Revision;
 use portolan_consensus::documents::{Document, Stored};
+use portolan_dns::fixtures::{data, zone};
 use portolan_dns::{Family, ZoneName};
-use portolan_survivor::SiteName;
+use portolan_survivor::{Deed, SiteName, What};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::plans::{ZonePlan, plans};
+use crate::tests::fixtures::Rig;
 use crate::world::World;
 
 fn stored<D: Document + DeserializeOwned>(value: Value, revision: u64) -> Stored<D> {
@@ -131,4 +133,62 @@ fn where_nobody_can_take_over_nothing_is_done() {
         json!({"survivor": null}),
     );
     assert_eq!(plan(&without), None);
+}
+
+/// The deed of a site that took the first line from the other.
+fn took(plan: &ZonePlan, seq: u64, by_its_home: bool) -> Deed {
+    let rule = &plan.rules[0];
+    let (home, taker) = (rule.home.clone(), rule.takers[0].clone());
+    let (site, from) = if by_its_home {
+        (home, taker)
+    } else {
+        (taker, home)
+    };
+    Deed {
+        seq,
+        site,
+        line: rule.key.clone(),
+        what: What::Pointed { from },
+        at: None,
+    }
+}
+
+#[tokio::test]
+async fn whichever_site_tells_first_each_change_begins_where_the_last_one_ended() {
+    let plan = two_sites();
+    let of_taker = [took(&plan, 1, false), took(&plan, 3, false)];
+    let of_home = [took(&plan, 2, true), took(&plan, 4, true)];
+    for order in [[&of_taker, &of_home], [&of_home, &of_taker]] {
+        let rig = Rig::bound().await;
+        for deeds in order {
+            rig.steering.merge_deeds(&zone(), deeds, &plan).await;
+        }
+        let history = rig.steering.history("example.com").await.unwrap();
+        let ends = history.iter().rev().map(|it| it.after.as_ref().unwrap());
+        let ends: Vec<&str> = ends.map(|it| it.values[0].content.as_str()).collect();
+        let (home, taker) = ("203.0.113.1", "203.0.113.2");
+        assert_eq!(ends, [taker, home, taker, home]);
+        assert!(history.iter().rev().is_sorted_by_key(|it| it.at_ms));
+    }
+}
+
+#[tokio::test]
+async fn the_leader_and_a_site_that_write_the_history_at_once_lose_nothing() {
+    const CHANGES: u64 = 40;
+    let (rig, plan) = (Rig::bound().await, two_sites());
+    let work = rig.work();
+    for seq in 1..=CHANGES {
+        let address = format!("192.0.2.{seq}");
+        rig.want(&[("ftp A", &[&address])]).await;
+        // The leader has made its change, and is about to note it.
+        while rig.at("ftp A") != Some(data(300, &[&address])) {
+            tokio::task::yield_now().await;
+        }
+        let deed = took(&plan, seq, seq % 2 == 0);
+        rig.steering.merge_deeds(&zone(), &[deed], &plan).await;
+    }
+    rig.in_sync().await;
+    let history = rig.steering.history("example.com").await.unwrap();
+    assert_eq!(history.len() as u64, 2 * CHANGES);
+    work.stop().await;
 }

@@ -2,7 +2,7 @@
 
 mod bad_provider;
 mod fast_time;
-mod fixtures;
+pub(crate) mod fixtures;
 mod lines;
 mod lying_provider;
 mod operators;

@@ -1,0 +1,136 @@
+//! The last changes of a zone. The leader adds its own, and any member adds what its site did without a
+//! quorum.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use portolan_consensus::documents::{Document, decode, encode};
+use portolan_consensus::{Consistency, Revision, Space, Txn};
+use portolan_dns::{RecordData, RecordKey, ZoneName};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::error::SteeringError;
+use crate::keys;
+use crate::steering::Steering;
+
+/// A change that was made to a record set.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct HistoryEntry {
+    /// Milliseconds since 1970.
+    pub at_ms: u64,
+    /// The ID of the member that led then.
+    pub by: u64,
+    /// `create`, `update` or `delete`.
+    pub action: String,
+    /// The record set.
+    pub key: RecordKey,
+    /// Its data before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<RecordData>,
+    /// Its data after.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<RecordData>,
+    /// Why.
+    pub reason: String,
+}
+
+/// The last changes of a zone, oldest first.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct History {
+    /// At most [`History::KEPT`].
+    pub(crate) entries: VecDeque<HistoryEntry>,
+}
+
+impl Document for History {}
+
+impl History {
+    /// How many changes are kept: enough to look back at a bad night, and small enough to be rewritten with
+    /// each change.
+    pub(crate) const KEPT: usize = 200;
+
+    /// The largest history document. Record sets can be large, and their history must not keep the zone from
+    /// being updated.
+    const MAX_BYTES: usize = 512 << 10;
+
+    /// Adds a change, and drops the oldest if there are too many.
+    pub(crate) fn push(&mut self, entry: HistoryEntry) {
+        self.insert_before(entry, &[]);
+    }
+
+    /// Adds a change that is told late: in front of those in `later`, which followed it and were told first.
+    pub(crate) fn insert_before(&mut self, mut entry: HistoryEntry, later: &[HistoryEntry]) {
+        let mut at = self.entries.len();
+        for later in later.iter().rev() {
+            let is_it = |it: &HistoryEntry| it.key == later.key && it.reason == later.reason;
+            at = self.entries.range(..at).rposition(is_it).unwrap_or(at);
+        }
+        if let Some(next) = self.entries.get(at) {
+            entry.at_ms = entry.at_ms.min(next.at_ms);
+        }
+        self.entries.insert(at, entry);
+        if self.entries.len() > Self::KEPT {
+            self.entries.pop_front();
+        }
+    }
+
+    /// The text to store, without the oldest changes if it would be too large.
+    pub(crate) fn encode(&mut self) -> Bytes {
+        loop {
+            let text = encode(self);
+            if text.len() <= Self::MAX_BYTES || self.entries.is_empty() {
+                return text;
+            }
+            let half = self.entries.len().div_ceil(2);
+            self.entries.drain(..half);
+        }
+    }
+}
+
+impl Steering {
+    /// Adds a change of a zone's history to a transaction, which then fails if somebody else changes the
+    /// history first. A damaged history starts anew.
+    pub(crate) async fn with_history(
+        &self,
+        txn: Txn,
+        zone: &ZoneName,
+        change: impl FnOnce(&mut History),
+    ) -> Result<Txn, SteeringError> {
+        let key = keys::history(zone);
+        let record = self.member.get(Space::Steering, &key, Consistency::Stale);
+        let record = record.await?;
+        let revision = record.as_ref().map_or(Revision::ZERO, |it| it.modified);
+        let history = record.and_then(|record| decode(&key, &record.value).ok());
+        let mut history: History = history.unwrap_or_default();
+        change(&mut history);
+        let txn = txn.guard(Space::Steering, key.as_str(), revision);
+        Ok(txn.put(Space::Steering, key, history.encode()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn history_keeps_the_newest() {
+        let mut history = History::default();
+        let key: RecordKey = serde_json::from_value(serde_json::json!(
+            {"name": "www.example.com", "type": "A", "line": "default", "set_id": ""}
+        ))
+        .unwrap();
+        for at_ms in 0..=History::KEPT as u64 {
+            history.push(HistoryEntry {
+                at_ms,
+                by: 1,
+                action: "create".into(),
+                key: key.clone(),
+                before: None,
+                after: None,
+                reason: "not in the zone".into(),
+            });
+        }
+        assert_eq!(history.entries.len(), History::KEPT);
+        assert_eq!(history.entries.front().map(|entry| entry.at_ms), Some(1));
+    }
+}
