@@ -59,8 +59,7 @@ pub(crate) async fn change(
             check_address(&change.peer)
                 .map_err(|error| ApiError::invalid(error.to_string()).at("peer"))?;
             member.add_learner(change.id, change.peer).await?;
-            let voters = member.voters().into_iter().chain([change.id]).collect();
-            member.change_membership(voters).await?;
+            member.promote(change.id).await?;
         }
         Operation::Remove => match member.remove_member(change.id).await {
             Err(StoreError::NotMembers { .. }) => return Err(no_such_member(member, change.id)),

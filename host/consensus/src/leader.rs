@@ -25,9 +25,7 @@ impl Member {
     /// # Errors
     /// [`Error::NotLeader`] when this member does not lead: the request has not happened.
     pub(crate) async fn lead(&self, request: Forward) -> Result<ForwardReply, Error> {
-        if !self.0.leadership.borrow().is_self {
-            return Err(self.not_leader(self.0.leadership.borrow().leader));
-        }
+        self.check_leading()?;
         match request {
             Forward::Write(txn) => self.write(txn).await.map(ForwardReply::Written),
             Forward::ReadIndex => self.0.gate.index().await.map(ForwardReply::ReadIndex),
@@ -39,7 +37,10 @@ impl Member {
                 .add_voter_as_leader(id, addr)
                 .await
                 .map(ForwardReply::Membership),
-            Forward::ChangeMembership(ids) => self.change_voters_as_leader(ids, false).await,
+            Forward::ChangeMembership(ids) => {
+                let turn = self.turn_to_change().await?;
+                self.change_voters_as_leader(&turn, ids, false).await
+            }
             Forward::RemoveMember(id) => self.remove_member_as_leader(id).await,
             Forward::Promote(id) => self
                 .promote_as_leader(id)
@@ -54,6 +55,15 @@ impl Member {
                 .hand_over_as_leader(to)
                 .await
                 .map(ForwardReply::HandedOver),
+        }
+    }
+
+    /// Fails unless this member leads, as far as it knows.
+    pub(crate) fn check_leading(&self) -> Result<(), Error> {
+        let leadership = self.0.leadership.borrow();
+        match leadership.is_self {
+            true => Ok(()),
+            false => Err(self.not_leader(leadership.leader)),
         }
     }
 

@@ -54,6 +54,8 @@ pub(crate) struct Inner {
     pub limits: Limits,
     pub gate: ReadGate,
     pub write_gate: WriteGate,
+    /// Held by the change of the membership that this member is making as the leader.
+    pub changing: tokio::sync::Mutex<()>,
     pub telemetry: Arc<Telemetry>,
     pub round_trips: RoundTrips,
     pub strangers: Strangers,

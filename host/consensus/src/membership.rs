@@ -8,6 +8,7 @@ use openraft::vote::RaftLeaderId;
 use openraft::{ChangeMembers, alias};
 use portolan_store::raft::{ClientWriteResponse, LogId, Membership, TypeConfig};
 use portolan_store::{Incarnation, MemberId, MemberNode};
+use tokio::sync::MutexGuard;
 
 use crate::error::Error;
 use crate::member::{Member, unexpected};
@@ -21,8 +22,13 @@ const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
 const WELCOME_RETRY: Duration = Duration::from_millis(100);
 /// How long a change may take to be committed: a little less than the requester waits.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a learner may take to catch up in one attempt; the requester tries again.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long a change waits for those before it: longer than it takes to find that voters are not fit.
+const TURN_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// The right to change the membership. While it is held, this member makes no other change.
+pub(crate) struct Turn<'a> {
+    _held: MutexGuard<'a, ()>,
+}
 
 impl Member {
     /// Adds a learner: a member that receives the log and does not vote. Adding an existing member again,
@@ -109,6 +115,15 @@ impl Member {
         })
     }
 
+    /// Waits for the changes that are under way. Raft makes one at a time, and would refuse the next.
+    pub(crate) async fn turn_to_change(&self) -> Result<Turn<'_>, Error> {
+        let held = tokio::time::timeout(TURN_TIMEOUT, self.0.changing.lock()).await;
+        let held = held.map_err(|_| Error::ChangeInProgress)?;
+        // The last change may have ended with another leader.
+        self.check_leading()?;
+        Ok(Turn { _held: held })
+    }
+
     pub(crate) async fn add_learner_as_leader(
         &self,
         id: MemberId,
@@ -131,6 +146,7 @@ impl Member {
         self.enrol(Some(id), incarnation).await?;
         self.welcome(id, &addr).await?;
         let node = MemberNode::new(addr.clone(), incarnation);
+        let _turn = self.turn_to_change().await?;
         let response = self.raft().add_learner(id, node, false).await;
         let response = response.map_err(|error| self.write_error(error, "adding the learner"))?;
         tracing::info!(id, addr, "added a learner");
@@ -151,23 +167,19 @@ impl Member {
         if membership.voter_ids().any(|voter| voter == id) {
             return self.as_change().await;
         }
-        let Some(node) = membership.get_node(&id).cloned() else {
+        if membership.get_node(&id).is_none() {
             return Err(Error::NotMembers { ids: vec![id] });
-        };
-        // Blocks until the learner has caught up.
-        let caught_up = self.raft().add_learner(id, node, true);
-        tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up)
-            .await
-            .map_err(|_| Error::UnknownOutcome {
-                what: "adding the voter".into(),
-                waited_ms: CATCH_UP_TIMEOUT.as_millis() as u64,
-            })?
-            .map_err(|error| self.write_error(error, "adding the voter"))?;
+        }
+        // Before its turn: a learner that has died must not hold up its own removal.
+        self.wait_for_learner(id).await?;
         let voters: BTreeSet<_> = membership.voter_ids().collect();
         let wanted = voters.iter().copied().chain([id]).collect();
         self.fit_to_vote(&voters, &wanted).await?;
         let add = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
-        let change = self.replace_voters(add, true, "adding the voter").await?;
+        let turn = self.turn_to_change().await?;
+        let change = self
+            .replace_voters(&turn, add, true, "adding the voter")
+            .await?;
         tracing::info!(id, "added a voter");
         Ok(change)
     }
@@ -179,6 +191,7 @@ impl Member {
     /// change.
     pub(crate) async fn change_voters_as_leader(
         &self,
+        turn: &Turn<'_>,
         ids: BTreeSet<MemberId>,
         retain: bool,
     ) -> Result<ForwardReply, Error> {
@@ -206,7 +219,7 @@ impl Member {
         if stays || next != ids {
             let replace = ChangeMembers::ReplaceAllVoters(next.clone());
             let change = self
-                .replace_voters(replace, retain, "the membership change")
+                .replace_voters(turn, replace, retain, "the membership change")
                 .await?;
             tracing::info!(voters = ?next, "changed the membership");
             if stays {
@@ -218,13 +231,14 @@ impl Member {
     }
 
     pub(crate) async fn demote_as_leader(&self, id: MemberId) -> Result<ForwardReply, Error> {
+        let turn = self.turn_to_change().await?;
         let (_, membership) = self.current_membership().await?;
         if membership.get_node(&id).is_none() {
             return Err(Error::NotMembers { ids: vec![id] });
         }
         let mut voters: BTreeSet<MemberId> = membership.voter_ids().collect();
         if voters.remove(&id) {
-            return self.change_voters_as_leader(voters, true).await;
+            return self.change_voters_as_leader(&turn, voters, true).await;
         }
         self.as_change().await.map(ForwardReply::Membership)
     }
@@ -233,18 +247,20 @@ impl Member {
         &self,
         id: MemberId,
     ) -> Result<ForwardReply, Error> {
+        // First, or a voter that is added meanwhile would be left out, and removed too.
+        let turn = self.turn_to_change().await?;
         let (_, membership) = self.current_membership().await?;
         if membership.get_node(&id).is_none() {
             return Err(Error::NotMembers { ids: vec![id] });
         }
         let mut voters: BTreeSet<MemberId> = membership.voter_ids().collect();
         if voters.remove(&id) {
-            return self.change_voters_as_leader(voters, false).await;
+            return self.change_voters_as_leader(&turn, voters, false).await;
         }
         self.enrol_members(&membership).await?;
         let remove = ChangeMembers::RemoveNodes(BTreeSet::from([id]));
         let change = self
-            .replace_voters(remove, false, "removing the learner")
+            .replace_voters(&turn, remove, false, "removing the learner")
             .await?;
         tracing::info!(id, "removed a learner");
         Ok(ForwardReply::Membership(change))
@@ -253,6 +269,7 @@ impl Member {
     /// Changes the membership, and gives up before the requester does.
     pub(crate) async fn replace_voters(
         &self,
+        _turn: &Turn<'_>,
         change: ChangeMembers<MemberId, MemberNode>,
         retain: bool,
         what: &str,

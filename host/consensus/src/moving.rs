@@ -94,8 +94,13 @@ impl Member {
             incarnation: node.incarnation,
         };
         let change = ChangeMembers::SetNodes(BTreeMap::from([(id, moved)]));
+        let turn = self.turn_to_change().await?;
+        // The change would bring back a member that was removed meanwhile.
+        if self.current_membership().await?.1.get_node(&id).is_none() {
+            return Err(Error::NotMembers { ids: vec![id] });
+        }
         let change = self
-            .replace_voters(change, true, "the change of address")
+            .replace_voters(&turn, change, true, "the change of address")
             .await?;
         tracing::info!(id, addr, "a member has a new address");
         Ok(change)

@@ -146,6 +146,7 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
         limits: options.limits,
         gate,
         write_gate: WriteGate::start(raft.clone()),
+        changing: tokio::sync::Mutex::default(),
         telemetry: telemetry.clone(),
         round_trips: RoundTrips::default(),
         strangers: Strangers::new(),

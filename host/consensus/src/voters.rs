@@ -13,6 +13,8 @@ use crate::member::Member;
 const MAX_LAG: u64 = 1_000;
 /// How long members may take to answer and to catch up before a change is refused.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a learner may take to catch up in one attempt; the requester tries again.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(25);
 const POLL: Duration = Duration::from_millis(50);
 
 /// What the leader knows of a member.
@@ -53,6 +55,26 @@ impl Member {
                     id,
                     heard_ms: progress.heard.map(|ago| ago.as_millis() as u64),
                     lag: progress.lag,
+                });
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Waits while a learner is so far behind that it needs a snapshot.
+    pub(crate) async fn wait_for_learner(&self, id: MemberId) -> Result<(), Error> {
+        let far = self.raft().config().replication_lag_threshold;
+        let asked = tokio::time::Instant::now();
+        loop {
+            self.check_leading()?;
+            let known = self.progress(asked.elapsed());
+            if known.get(&id).is_none_or(|progress| progress.lag <= far) {
+                return Ok(());
+            }
+            if asked.elapsed() > CATCH_UP_TIMEOUT {
+                return Err(Error::UnknownOutcome {
+                    what: "adding the voter".into(),
+                    waited_ms: CATCH_UP_TIMEOUT.as_millis() as u64,
                 });
             }
             tokio::time::sleep(POLL).await;

@@ -137,6 +137,38 @@ async fn any_member_takes_any_request_and_reads_what_was_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn changes_of_the_membership_that_come_at_once_are_all_made() {
+    let (mut nodes, mut dirs) = trio(RaftOptions::default()).await;
+    for id in [4, 5] {
+        let (dir, start, raft) = (directory(), StartMode::Standby, RaftOptions::default());
+        let node = Node::start(bind().await, Some(id), dir.path(), start, raft);
+        nodes.push(node.await.unwrap());
+        dirs.push(dir);
+    }
+    let leader = &nodes[0].member;
+    let add = |it: &Node| leader.add_learner(it.member.id(), it.member.advertise().to_owned());
+    tokio::try_join!(add(&nodes[3]), add(&nodes[4])).unwrap();
+
+    tokio::try_join!(
+        leader.promote(4),
+        leader.remove_member(2),
+        leader.promote(5),
+        leader.demote(3),
+    )
+    .unwrap();
+    // Its answer is the membership.
+    let after = leader.promote(1).await.unwrap();
+    let votes = [1, 2, 3, 4, 5].map(|id| after.member(id).map(|(_, votes)| votes));
+    assert_eq!(
+        votes,
+        [Some(true), None, Some(false), Some(true), Some(true)]
+    );
+    for node in nodes {
+        node.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn members_share_one_key_and_a_leader_that_stops_hands_over() {
     let (mut nodes, _dirs) = trio(RaftOptions::default()).await;
     let sealed = nodes[0]
