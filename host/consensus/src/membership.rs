@@ -163,12 +163,9 @@ impl Member {
     }
 
     pub(crate) async fn promote_as_leader(&self, id: MemberId) -> Result<MembershipChange, Error> {
-        let (_, membership) = self.current_membership().await?;
+        let membership = self.membership_with(id).await?;
         if membership.voter_ids().any(|voter| voter == id) {
             return self.as_change().await;
-        }
-        if membership.get_node(&id).is_none() {
-            return Err(Error::NotMembers { ids: vec![id] });
         }
         // Before its turn: a learner that has died must not hold up its own removal.
         self.wait_for_learner(id).await?;
@@ -232,10 +229,7 @@ impl Member {
 
     pub(crate) async fn demote_as_leader(&self, id: MemberId) -> Result<ForwardReply, Error> {
         let turn = self.turn_to_change().await?;
-        let (_, membership) = self.current_membership().await?;
-        if membership.get_node(&id).is_none() {
-            return Err(Error::NotMembers { ids: vec![id] });
-        }
+        let membership = self.membership_with(id).await?;
         let mut voters: BTreeSet<MemberId> = membership.voter_ids().collect();
         if voters.remove(&id) {
             return self.change_voters_as_leader(&turn, voters, true).await;
@@ -249,10 +243,7 @@ impl Member {
     ) -> Result<ForwardReply, Error> {
         // First, or a voter that is added meanwhile would be left out, and removed too.
         let turn = self.turn_to_change().await?;
-        let (_, membership) = self.current_membership().await?;
-        if membership.get_node(&id).is_none() {
-            return Err(Error::NotMembers { ids: vec![id] });
-        }
+        let membership = self.membership_with(id).await?;
         let mut voters: BTreeSet<MemberId> = membership.voter_ids().collect();
         if voters.remove(&id) {
             return self.change_voters_as_leader(&turn, voters, false).await;
@@ -351,6 +342,15 @@ impl Member {
             })
             .await
             .map_err(|error| self.fatal(&error))
+    }
+
+    /// The effective membership, or [`Error::NotMembers`] if `id` is not in it.
+    pub(crate) async fn membership_with(&self, id: MemberId) -> Result<Membership, Error> {
+        let (_, membership) = self.current_membership().await?;
+        if membership.get_node(&id).is_none() {
+            return Err(Error::NotMembers { ids: vec![id] });
+        }
+        Ok(membership)
     }
 
     /// The current membership, as the result of a change that was made earlier.

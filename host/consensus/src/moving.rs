@@ -96,9 +96,7 @@ impl Member {
         let change = ChangeMembers::SetNodes(BTreeMap::from([(id, moved)]));
         let turn = self.turn_to_change().await?;
         // The change would bring back a member that was removed meanwhile.
-        if self.current_membership().await?.1.get_node(&id).is_none() {
-            return Err(Error::NotMembers { ids: vec![id] });
-        }
+        self.membership_with(id).await?;
         let change = self
             .replace_voters(&turn, change, true, "the change of address")
             .await?;
