@@ -114,11 +114,11 @@ impl Steering {
         if !results.iter().any(|(_, result)| is_made(result)) {
             return Ok(());
         }
-        let mut entries = Vec::new();
+        let mut applied = History::default();
         for (action, result) in results {
             ownership::learn(&mut books.owned, action, result, now_ms());
             if matches!(result, Ok(Outcome::Applied)) {
-                entries.push(HistoryEntry {
+                applied.push(HistoryEntry {
                     at_ms: now_ms(),
                     by: self.member.id(),
                     action: action.kind.as_str().to_owned(),
@@ -141,8 +141,7 @@ impl Steering {
         }
         let commit_with_history = || async {
             let add = |history: &mut History| {
-                let newest = entries.len().saturating_sub(History::KEPT);
-                for entry in &entries[newest..] {
+                for entry in &applied.entries {
                     history.push(entry.clone());
                 }
             };
