@@ -23,6 +23,7 @@ run: plugins
 test: packages guests
 	cargo $(RUNNER) --workspace $(WRAPPER)
 	$(MAKE) --jobs=2 --keep-going --output-sync --no-print-directory $(SUITES)
+	@tests/setup.sh skipped
 
 ## The console in Chromium; the gateways with lego, certbot and Pebble; dashboards and alerts with Prometheus.
 console gateways monitoring: daemon
@@ -91,12 +92,21 @@ fixtures: packages plugins
 simulate:
 	PORTOLAN_SEEDS=$(or $(SEEDS),100000) cargo $(RUNNER) --workspace --lib whatever_happens_lines_have_one_owner
 
-## Members that die, stand still, lose their disks or do not hear one another, for ten minutes; `make test`
-## has three of them. `make faults SECONDS=3600` goes on for an hour, `make faults SEED=7` replays a schedule.
-faults:
+## Seeded faults, ten minutes for each part; `make test` has short runs. In `PART=group`, members die, stand still,
+## lose their disks or do not hear one another. In `PART=clusters`, nodes of Kvrocks and Valkey die, return with less
+## data or are cut off, while shards fail over and slots move. `SECONDS=3600` goes on for an hour, `SEED=7` replays.
+faults: export PORTOLAN_FAULTS_SECONDS := $(or $(SECONDS),600)
+faults: export PORTOLAN_FAULTS_SEED := $(SEED)
+faults: $(if $(filter group,$(PART)),,packages plugins)
+	$(if $(filter-out group clusters,$(PART)),$(error PART is group or clusters))
 	cargo build --workspace --bin portolan
-	PORTOLAN_FAULTS_SECONDS=$(or $(SECONDS),600) PORTOLAN_FAULTS_SEED=$(SEED) \
-	  cargo test --workspace --test faults -- --nocapture whatever_happens
+ifneq ($(PART),clusters)
+	cargo test --workspace --test faults -- --nocapture whatever_happens
+endif
+ifneq ($(PART),group)
+	cargo test --workspace --test cluster_faults -- --nocapture
+	@tests/setup.sh skipped
+endif
 
 ## Compare with etcd and others in the same run: goals.md, growth.svg and etcd.json in target/bench. `BENCH=steer,idle`
 ## measures these parts alone: write, read, secure, probe, steer, move, vendor, large, query, plugin, watch, growth
@@ -111,6 +121,8 @@ endif
 	ulimit -n $$(ulimit -Hn); target/release/bench $(BENCH:%=--operations %)
 
 ## `make lint wit test package-test` with clippy as the compiler of what is tested, so that nothing is compiled twice.
+## No test may skip itself.
+gate: export PORTOLAN_TESTS_STRICT := 1
 gate: export CLIPPY_ARGS := -Dwarnings
 gate: SUITES += package-test
 gate: export WRAPPER := --config 'build.rustc-workspace-wrapper="clippy-driver"'
@@ -144,7 +156,7 @@ package: plugins
 	cargo build --locked --release --workspace --bin portolan
 	host/portolan/package/build.sh target/dist $(or $(FORMATS),deb rpm)
 
-## What a fresh machine lacks: the compiler's targets, and the Debian packages that tests need.
+## What a fresh machine lacks: the compiler's targets, and the servers that tests need.
 targets:
 	@tests/setup.sh build
 packages:

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs what this repository needs beside Rust and a C compiler, if it is missing. `setup.sh build` installs
-# the compiler's WebAssembly targets, `setup.sh test` also the servers that tests start.
+# the compiler's WebAssembly targets, `setup.sh test` also the servers that tests start. `setup.sh skipped`
+# installs nothing: it names the tests that lack their server.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -45,8 +46,33 @@ packages() {
   "${as_root[@]}" apt-get install -qy --no-install-recommends "${missing[@]}"
 }
 
+# The harness looks in the same places, in this order.
+has_kvrocks() {
+  [ -n "${KVROCKS:-}" ] || type -P kvrocks >/dev/null || [ -x target/conda/kvrocks/bin/kvrocks ]
+}
+
+install_kvrocks() {
+  if [ -n "${KVROCKS:-}" ]; then
+    [ -f "$KVROCKS" ] && [ -x "$KVROCKS" ] && [[ $KVROCKS = /* ]] && return
+    echo "KVROCKS=$KVROCKS is not the absolute path of a program" >&2
+    exit 1
+  fi
+  type -P kvrocks >/dev/null || tests/conda.sh kvrocks >/dev/null || [ -z "${PORTOLAN_TESTS_STRICT:-}" ] || skipped
+}
+
+skipped() {
+  has_kvrocks && return
+  cat >&2 <<'END'
+SKIPPED, since there is no Kvrocks: the engine's suite, the cluster stories and the clusters' fault run on Kvrocks.
+To run them, put `kvrocks` on PATH, or set KVROCKS=/path/to/kvrocks, or put micromamba, mamba or conda on PATH:
+`make test` then installs conda-forge's build below target.
+END
+  [ -z "${PORTOLAN_TESTS_STRICT:-}" ]
+}
+
 case "${1:-}" in
   build) targets ;;
-  test) targets; packages ;;
-  *) echo "usage: $0 build|test" >&2; exit 2 ;;
+  test) targets; packages; install_kvrocks ;;
+  skipped) skipped ;;
+  *) echo "usage: $0 build|test|skipped" >&2; exit 2 ;;
 esac

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Prints the path of a program of conda-forge, in the version that is pinned here. Installs it in target/conda/PROGRAM
+# first, if it is missing. Of several calls at once, one installs and the others wait.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+program=${1:?usage: conda.sh PROGRAM}
+case $program in
+  cargo-deny) package=cargo-deny=0.19.0 ;;
+  go) package=go-nocgo=1.26.3 ;;
+  kvrocks) package=kvrocks=2.14.0 ;;
+  shellcheck) package=shellcheck=0.11.0 ;;
+  *) echo "$0 has no version for $program" >&2; exit 2 ;;
+esac
+prefix=$PWD/target/conda/$program
+
+mkdir -p target/conda
+exec 9>"$prefix.lock"
+flock 9
+if [ ! -x "$prefix/bin/$program" ] || ! grep -qsxF "$package" "$prefix/pinned"; then
+  if ! installer=$(type -P micromamba || type -P mamba || type -P conda); then
+    echo "cannot install conda-forge's $package: none of micromamba, mamba and conda is on PATH" >&2
+    exit 1
+  fi
+  rm -rf "$prefix"
+  "$installer" create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$package" >&2
+  echo "$package" >"$prefix/pinned"
+fi
+echo "$prefix/bin/$program"
