@@ -4,10 +4,5 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 folder=tests/${1:?usage: suite.sh FOLDER [COMMAND...]}
-suite=("${@:2}" "$(tests/python.sh tests/python)" -m pytest "$folder")
-
-"${suite[@]}" && exit
-# The gate gives a second attempt, for the reason in .config/nextest.toml.
-[ "${NEXTEST_PROFILE:-}" = ci ]
-"${suite[@]}"
-echo "FLAKY: $folder has passed only at the second attempt"
+python=$(tests/python.sh tests/python)
+exec "${@:2}" "$python" -m pytest "$folder"
