@@ -70,7 +70,7 @@ stage() {
   gzip -9n "$share"/man/man1/*.1
 
   cp -r --no-preserve=mode "$root/examples/monitoring" "$share/portolan"
-  cp -r --no-preserve=mode "$root/README.md" "$root/CHANGELOG.md" "$root/docs" "$share/doc/portolan"
+  cp -r --no-preserve=mode "$root"/{README.md,CHANGELOG.md,LICENSE,docs} "$share/doc/portolan"
   python3 "$here/sbom.py" "$tree/usr/bin/portolan" "${plugins[@]}" | put usr/share/portolan/sbom.cdx.json
   find "$tree" -exec touch --date "@$SOURCE_DATE_EPOCH" {} +
 }
