@@ -10,7 +10,7 @@ RUNNER    := $(shell MAKEFLAGS= cargo nextest --version >/dev/null 2>&1 && echo 
 SUITES    := console api gateways monitoring
 
 .PHONY: $(SUITES) daemon screenshots openapi package package-test
-.PHONY: run test conformance examples wit fuzz doc sdk fixtures simulate faults bench gate lint format licences plugins guests targets packages powerdns valkey fmt clean
+.PHONY: run test conformance examples wit fuzz doc sdk fixtures simulate faults bench gate lint format licences linters plugins guests targets packages powerdns valkey fmt clean
 
 ## Build everything and start a group of one on 127.0.0.1:8420, its data in ./portolan-data, that also
 ## answers DNS queries on 127.0.0.1:8453, with the lines of examples/lines.txt. Plugins that are built anew run at once.
@@ -126,19 +126,22 @@ gate: export PORTOLAN_TESTS_STRICT := 1
 gate: export CLIPPY_ARGS := -Dwarnings
 gate: SUITES += package-test
 gate: export WRAPPER := --config 'build.rustc-workspace-wrapper="clippy-driver"'
-gate: format licences wit test
+gate: format licences linters wit test
 
 ## Formatting, lints, licences.
-lint: format licences
+lint: format licences linters
 	cargo clippy --workspace --all-targets -- -D warnings
 
 format:
 	cargo fmt --all --check
 
-## cargo-deny is used where it is installed.
+## Licences, bans and sources of all crates. Advisories need the network: see deny.toml.
 licences:
-	@if cargo deny --version >/dev/null 2>&1; then cargo deny check; \
-	else echo "cargo-deny is not installed: licences and advisories were not checked"; fi
+	deny=$$(tests/conda.sh cargo-deny) && "$$deny" --locked --workspace --all-features check licenses bans sources
+
+## shellcheck, ruff, mypy, ESLint and `go vet`.
+linters:
+	tests/lint/check.sh
 
 ## Build the components, providers and migration policies, into plugins/dist.
 plugins: targets

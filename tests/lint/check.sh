@@ -1,0 +1,93 @@
+#!/usr/bin/env bash
+# Lints shell, Python, JavaScript and Go: every file but those in exempt.txt. Installs a linter below target when there
+# is a file for it. All linters run, whatever the first one finds.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+
+here=tests/lint
+status=0
+
+sources() {
+  find . \( -name .git -o -name target -o -name node_modules -o -name .venv -o -name portolan-data \
+    -o -path ./docs/book \) -prune -o -type f -printf '%P\n' | sort | grep -vxFf "$here/exempt.txt"
+}
+
+# The extension of a file or, if it has none, the name of its interpreter.
+kind_of() {
+  local name=${1##*/} line=
+  kind=
+  if [[ $name = *.* ]]; then
+    kind=${name##*.}
+  else
+    read -r -n 100 line <"$1" || true
+    if [[ $line =~ ^#!.*[/\ ](sh|bash|dash|python|node)[0-9.]*(\ |$) ]]; then kind=${BASH_REMATCH[1]}; fi
+  fi
+}
+
+run() {
+  "$@" || status=1
+}
+
+lint_shell() {
+  local shellcheck
+  shellcheck=$(tests/conda.sh shellcheck)
+  run "$shellcheck" "$@"
+}
+
+lint_python() {
+  local python file
+  python=$(tests/python.sh "$here")
+  run "$python" -m ruff check --quiet --config "$here/ruff.toml" "$@"
+  for file in "$@"; do
+    case /$file in */tests/* | */test_*.py | */conftest.py) continue ;; esac
+    # One at a time: programs in different folders have the same names.
+    run "$python" -m mypy --config-file "$here/mypy.ini" "$file"
+  done
+}
+
+lint_javascript() {
+  local tools=target/lint-tools
+  mkdir -p "$tools"
+  if ! cmp -s "$here/package.json" "$tools/pinned"; then
+    cp "$here/package.json" "$tools"
+    npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$tools"
+    cp "$here/package.json" "$tools/pinned"
+  fi
+  # Beside the packages that it imports.
+  cp "$here/eslint.config.mjs" "$tools"
+  run "$tools/node_modules/.bin/eslint" --config "$tools/eslint.config.mjs" --max-warnings 0 "$@"
+}
+
+# `go vet` reads whole packages, with their tests.
+lint_go() {
+  local go folder folders
+  go=$(tests/conda.sh go)
+  export CGO_ENABLED=0 GOTOOLCHAIN=local
+  mapfile -t folders < <(dirname "$@" | sort -u)
+  for folder in "${folders[@]}"; do
+    if [ "$("$go" -C "$folder" env GOMOD)" = /dev/null ]; then
+      run "$go" vet "./$folder"/*.go
+    else
+      run "$go" -C "$folder" vet .
+    fi
+  done
+}
+
+files=$(sources)
+shell=() python=() javascript=() go=()
+while IFS= read -r file; do
+  kind_of "$file"
+  case $kind in
+    sh | bash | dash) shell+=("$file") ;;
+    py | python) python+=("$file") ;;
+    js | mjs | cjs | node) javascript+=("$file") ;;
+    go) go+=("$file") ;;
+  esac
+done <<<"$files"
+
+[ ${#shell[@]} -eq 0 ] || lint_shell "${shell[@]}"
+[ ${#python[@]} -eq 0 ] || lint_python "${python[@]}"
+[ ${#javascript[@]} -eq 0 ] || lint_javascript "${javascript[@]}"
+[ ${#go[@]} -eq 0 ] || lint_go "${go[@]}"
+echo "linted: ${#shell[@]} shell, ${#python[@]} Python, ${#javascript[@]} JavaScript and ${#go[@]} Go files"
+exit "$status"
