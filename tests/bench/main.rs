@@ -1,8 +1,9 @@
 //! `make bench`: three members of Portolan against three members of etcd, in one run.
 //!
 //! Both groups run side by side on loopback and on the same disk, hold the same keys, and take the
-//! same requests (JSON over keep-alive HTTP/1.1, sent to the leader) from the same load generator, in
-//! alternating turns. The printed values are medians over the rounds.
+//! same operations, sent to the leader by the same load generator, in alternating turns. Each gets them as its own
+//! clients send them: Portolan as JSON over HTTP/1.1, with a connection for each client, and etcd over gRPC, with
+//! one connection for all. The printed values are medians over the rounds.
 //!
 //! Beside that: what TLS and tokens cost, how many nodes of sharded clusters one core probes in a second, how
 //! DNS steering does with many zones and with a large one, how fast it moves a line, how many requests its
@@ -47,6 +48,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
+use portolan_tests::Etcd;
 
 use crate::report::{Memory, Report};
 use crate::system::{Name, Operation, System};
@@ -127,6 +129,12 @@ impl Arguments {
         let operations = self.operations.iter().copied();
         operations.filter(|operation| matches!(operation, Operation::Write | Operation::Read))
     }
+
+    fn needs_etcd(&self) -> bool {
+        let has_workloads = self.workloads().next().is_some();
+        (has_workloads && self.systems.contains(&Name::Etcd))
+            || self.operations.contains(&Operation::Secure)
+    }
 }
 
 /// Lets background work (checkpoints, compactions) finish before something else is measured.
@@ -146,6 +154,8 @@ async fn main() {
         .output
         .canonicalize()
         .expect("the output directory's path");
+
+    let etcd_version = arguments.needs_etcd().then(Etcd::version);
 
     progress("measuring the disk");
     let disk = disk::measure(&directory);
@@ -271,6 +281,7 @@ async fn main() {
     };
 
     let report = Report {
+        etcd_version,
         disk,
         rows,
         memory,

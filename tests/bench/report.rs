@@ -36,6 +36,8 @@ pub(crate) struct Memory {
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
     pub(crate) keys: u64,
+    /// `None` if etcd has not run.
+    pub(crate) etcd_version: Option<String>,
     pub(crate) disk: Disk,
     pub(crate) rows: Vec<Row>,
     pub(crate) memory: Vec<Memory>,
@@ -166,7 +168,11 @@ impl Report {
 
     /// The table of goals.
     pub(crate) fn to_markdown(&self) -> String {
-        table(&judge(self), &self.disk)
+        let table = table(&judge(self), &self.disk);
+        match &self.etcd_version {
+            Some(version) => format!("Beside etcd {version}, over gRPC. {table}"),
+            None => table,
+        }
     }
 }
 

@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::path::Path;
 
 use portolan_tests::{Cluster, Endpoint, Etcd, Load, Process, Setup};
-use serde_json::{Value, json};
+use serde_json::json;
 
-/// How many connections load keys.
+/// How many clients load keys.
 const LOADERS: usize = 64;
 
 const VALUE_BYTES: usize = 256;
@@ -144,21 +144,21 @@ impl System {
         operation: Operation,
         endpoint: &Endpoint,
     ) -> impl Fn(u64) -> Vec<u8> + Send + Sync + use<> {
-        type Make = fn(&str) -> (&'static str, Value);
+        type Make = fn(&Endpoint, &str) -> Vec<u8>;
         let make: Make = match (self, operation) {
-            (Self::Etcd(_), Operation::Write) => |key| Etcd::write_request(key, value()),
-            (Self::Etcd(_), Operation::Read) => Etcd::read_request,
-            (Self::Portolan(_), Operation::Write) => {
-                |key| ("/write", json!({"Put": {"key": key, "value": value()}}))
+            (Self::Etcd(_), Operation::Write) => |_, key| Etcd::write_request(key, value()),
+            (Self::Etcd(_), Operation::Read) => |_, key| Etcd::read_request(key),
+            (Self::Portolan(_), Operation::Write) => |endpoint, key| {
+                let put = json!({"Put": {"key": key, "value": value()}});
+                endpoint.request("POST", "/write", &put.to_string())
+            },
+            (Self::Portolan(_), Operation::Read) => {
+                |endpoint, key| endpoint.request("POST", "/read", &json!(key).to_string())
             }
-            (Self::Portolan(_), Operation::Read) => |key| ("/read", json!(key)),
             _ => unreachable!("no request of a group's client"),
         };
         let endpoint = endpoint.clone();
-        move |number| {
-            let (path, body) = make(&format!("key-{number:016}"));
-            endpoint.request("POST", path, &body.to_string())
-        }
+        move |number| make(&endpoint, &format!("key-{number:016}"))
     }
 
     /// Writes these keys.
@@ -173,4 +173,38 @@ impl System {
 fn value() -> &'static str {
     const VALUE: [u8; VALUE_BYTES] = [b'v'; VALUE_BYTES];
     std::str::from_utf8(&VALUE).expect("ASCII")
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_tests::Connection;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_stores_what_is_loaded_and_its_refusals_are_seen() {
+        for is_secure in [false, true] {
+            let etcd = System::start(Name::Etcd, is_secure, &std::env::temp_dir()).await;
+            etcd.load(0..100).await;
+
+            let leader = etcd.endpoint(etcd.leader().await);
+            let mut connection = Connection::open(&leader).await.unwrap();
+            let read = etcd.requests(Operation::Read, &leader);
+            for (key, is_there) in [(99, true), (100, false)] {
+                let (status, reply) = connection.round_trip(&read(key)).await.unwrap();
+                let reply = String::from_utf8_lossy(reply);
+                assert_eq!(
+                    (status, reply.contains(value())),
+                    (200, is_there),
+                    "{reply}"
+                );
+            }
+
+            let without_key = Etcd::write_request("", value());
+            let (status, reason) = connection.round_trip(&without_key).await.unwrap();
+            let reason = String::from_utf8_lossy(reason);
+            assert_eq!(status, 500);
+            assert!(reason.contains("key is not provided"), "{reason}");
+        }
+    }
 }

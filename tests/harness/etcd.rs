@@ -1,22 +1,20 @@
-//! Three members of etcd, to compare with.
+//! Three members of etcd, to compare with. The program is the one in `ETCD`, or else the one on `PATH`.
 
+use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
 use portolan_tls::{Authority, write_certificates};
-use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::ports::Port;
 use crate::process::Process;
 use crate::wait::eventually;
-use crate::wire::Endpoint;
+use crate::wire::{Endpoint, grpc};
 
-/// A group of three with Debian's defaults. Dropping it ends them and removes their data.
+/// A group of three with etcd's defaults. Dropping it ends them and removes their data.
 #[derive(Debug)]
 pub struct Etcd {
     members: Vec<Member>,
@@ -35,6 +33,17 @@ struct Member {
 }
 
 impl Etcd {
+    /// The version of the program, such as `3.5.16`.
+    pub fn version() -> String {
+        let output = program().arg("--version").output();
+        let output = output.expect("run etcd: put it on PATH, or its path in ETCD");
+        let said = String::from_utf8_lossy(&output.stdout);
+        let version = said
+            .lines()
+            .find_map(|line| line.strip_prefix("etcd Version: "));
+        version.expect("etcd names its version").to_owned()
+    }
+
     /// Starts a new group below `directory`.
     pub async fn start(directory: &Path) -> Self {
         Self::start_with(directory, false).await
@@ -79,7 +88,7 @@ impl Etcd {
             .collect();
         let member = &mut self.members[index];
         let (clients, peers) = (url(&member.clients), url(&member.peers));
-        let mut command = Command::new("etcd");
+        let mut command = program();
         command
             .arg("--data-dir")
             .arg(self.home.path().join(&member.name));
@@ -155,9 +164,9 @@ impl Etcd {
         .await
     }
 
-    /// Where clients of the member at `index` send load.
+    /// Where clients of the member at `index` send load, over gRPC.
     pub fn endpoint(&self, index: usize) -> Endpoint {
-        let endpoint = Endpoint::new(self.members[index].clients.address());
+        let endpoint = Endpoint::grpc(self.members[index].clients.address());
         match &self.certificates {
             Some(directory) => endpoint.trusting(directory),
             None => endpoint,
@@ -177,16 +186,38 @@ impl Etcd {
             .collect()
     }
 
-    /// Path and body of a write through the JSON gateway.
-    pub fn write_request(key: &str, value: &str) -> (&'static str, Value) {
-        let (key, value) = (BASE64_STANDARD.encode(key), BASE64_STANDARD.encode(value));
-        ("/v3/kv/put", json!({"key": key, "value": value}))
+    /// A `PutRequest` of etcd's `rpc.proto`.
+    pub fn write_request(key: &str, value: &str) -> Vec<u8> {
+        grpc::call("/etcdserverpb.KV/Put", &message(&[key, value]))
     }
 
-    /// Path and body of a linearizable read through the JSON gateway.
-    pub fn read_request(key: &str) -> (&'static str, Value) {
-        ("/v3/kv/range", json!({"key": BASE64_STANDARD.encode(key)}))
+    /// A `RangeRequest` for one key. It is linearizable by default.
+    pub fn read_request(key: &str) -> Vec<u8> {
+        grpc::call("/etcdserverpb.KV/Range", &message(&[key]))
     }
+}
+
+fn program() -> Command {
+    let named = env::var_os("ETCD").filter(|path| !path.is_empty());
+    Command::new(named.unwrap_or_else(|| "etcd".into()))
+}
+
+/// A protobuf message whose fields 1, 2 and so on hold these bytes.
+fn message(fields: &[&str]) -> Vec<u8> {
+    const LENGTH_DELIMITED: u8 = 2;
+    let mut message = Vec::with_capacity(fields.iter().map(|field| field.len() + 4).sum());
+    for (number, field) in (1..).zip(fields) {
+        message.push(number << 3 | LENGTH_DELIMITED);
+        // A varint: seven bits a byte, the lowest first.
+        let mut length = field.len();
+        while length >= 0x80 {
+            message.push(length as u8 | 0x80);
+            length >>= 7;
+        }
+        message.push(length as u8);
+        message.extend_from_slice(field.as_bytes());
+    }
+    message
 }
 
 /// Makes an authority, and one certificate for all members. Returns the directory with them.

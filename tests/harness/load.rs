@@ -70,7 +70,7 @@ impl Measured {
 }
 
 impl Load {
-    /// `clients` keep-alive connections to `endpoint`, each sending what `make` makes.
+    /// `clients` clients of `endpoint`, each sending what `make` makes.
     pub fn new(
         endpoint: &Endpoint,
         clients: usize,
@@ -120,7 +120,7 @@ impl Load {
         }
     }
 
-    /// Sends each of `requests` once, over `clients` connections; each must be answered with 200.
+    /// Sends each of `requests` once, from `clients` clients; each must be answered with 200.
     pub async fn send_all(
         endpoint: &Endpoint,
         clients: usize,
@@ -128,10 +128,10 @@ impl Load {
     ) {
         let queue = Arc::new(Mutex::new(requests));
         let mut tasks = JoinSet::new();
-        for _ in 0..clients {
-            let (queue, endpoint) = (queue.clone(), endpoint.clone());
+        let connections = Connection::open_many(endpoint, clients).await;
+        for mut connection in connections.expect("connect") {
+            let queue = queue.clone();
             tasks.spawn(async move {
-                let mut connection = Connection::open(&endpoint).await.expect("connect");
                 loop {
                     let next = queue.lock().expect("no holder panics").next();
                     let Some(request) = next else { break };
@@ -145,9 +145,12 @@ impl Load {
         }
     }
 
-    /// The seeds of the clients of each thread.
+    /// The seeds of the clients of each thread. The clients of one connection share a thread.
     fn shares(&self) -> Vec<Vec<u64>> {
-        let threads = GENERATOR_THREADS.min(self.clients);
+        let threads = match self.endpoint.is_multiplexed() {
+            true => 1,
+            false => GENERATOR_THREADS.min(self.clients),
+        };
         let seeds = |thread: usize| {
             (thread..self.clients)
                 .step_by(threads)
@@ -163,8 +166,9 @@ impl Load {
             .expect("a runtime");
         runtime.block_on(async {
             let mut clients = JoinSet::new();
-            for seed in seeds {
-                clients.spawn(self.clone().client(seed, phase.clone()));
+            let connections = Connection::open_many(&self.endpoint, seeds.len()).await;
+            for (seed, connection) in seeds.into_iter().zip(connections.expect("connect")) {
+                clients.spawn(self.clone().client(seed, connection, phase.clone()));
             }
             let mut total = Tally::new();
             while let Some(tally) = clients.join_next().await {
@@ -174,10 +178,9 @@ impl Load {
         })
     }
 
-    async fn client(self, seed: u64, phase: Arc<AtomicU8>) -> Tally {
+    async fn client(self, seed: u64, mut connection: Connection, phase: Arc<AtomicU8>) -> Tally {
         let mut rng = Rng::new(seed);
         let mut tally = Tally::new();
-        let mut connection = Connection::open(&self.endpoint).await.expect("connect");
         loop {
             let request = (self.make)(&mut rng);
             let start = Instant::now();

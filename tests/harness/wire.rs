@@ -1,19 +1,24 @@
-//! The leanest HTTP/1.1 connection that can load two servers alike.
+//! The leanest connection that can load a server: HTTP/1.1, or gRPC.
 //!
 //! The benchmark shares two cores with the servers that it measures: CPU time that the client uses is
 //! missing for the servers. So requests are ready-made bytes, and a response is scanned for its status and
 //! its end only. Everything but load uses [`crate::Client`].
 
+pub(crate) mod grpc;
+
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use rustls::ClientConfig;
 use rustls::client::Resumption;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
+use self::grpc::Channel;
 use crate::tls::{secure, trust};
 
 /// Where a server listens, and how its clients are let in.
@@ -24,6 +29,7 @@ pub struct Endpoint {
     tls: Option<Arc<ClientConfig>>,
     /// The header with the token, if there is one.
     authorization: String,
+    is_grpc: bool,
 }
 
 impl Endpoint {
@@ -33,7 +39,21 @@ impl Endpoint {
             address: address.into(),
             tls: None,
             authorization: String::new(),
+            is_grpc: false,
         }
+    }
+
+    /// gRPC in clear at `host:port`.
+    pub(crate) fn grpc(address: impl Into<String>) -> Self {
+        Self {
+            is_grpc: true,
+            ..Self::new(address)
+        }
+    }
+
+    /// Whether all clients of a process share one connection.
+    pub(crate) fn is_multiplexed(&self) -> bool {
+        self.is_grpc
     }
 
     /// Speaks TLS, and trusts the authority in this directory. No connection resumes the session of an earlier one:
@@ -42,6 +62,9 @@ impl Endpoint {
     pub fn trusting(mut self, certificates: &Path) -> Self {
         let mut config = trust(certificates).expect("read the certificates to trust");
         config.resumption = Resumption::disabled();
+        if self.is_grpc {
+            config.alpn_protocols = vec![b"h2".to_vec()];
+        }
         self.tls = Some(Arc::new(config));
         self
     }
@@ -66,11 +89,18 @@ impl Endpoint {
     }
 }
 
-/// A keep-alive connection.
+/// One client's keep-alive connection, or its share of a multiplexed one.
 #[derive(Debug)]
 pub struct Connection {
-    stream: Stream,
+    protocol: Protocol,
+    /// The last response.
     buffer: Vec<u8>,
+}
+
+#[derive(Debug)]
+enum Protocol {
+    Http(Stream),
+    Grpc(Channel),
 }
 
 #[derive(Debug)]
@@ -91,41 +121,79 @@ impl Connection {
                 Stream::Tls(Box::new(secured.map_err(Error::other)?))
             }
         };
-        Ok(Self {
-            stream,
+        Ok(Self::new(match endpoint.is_grpc {
+            true => Protocol::Grpc(Channel::open(stream, endpoint).await?),
+            false => Protocol::Http(stream),
+        }))
+    }
+
+    /// Connects `clients` clients: with a connection each, or with one for all if it is multiplexed.
+    pub(crate) async fn open_many(endpoint: &Endpoint, clients: usize) -> Result<Vec<Self>> {
+        let mut all: Vec<Self> = vec![];
+        for _ in 0..clients {
+            all.push(match all.first().map(|first| &first.protocol) {
+                Some(Protocol::Grpc(channel)) => Self::new(Protocol::Grpc(channel.clone())),
+                _ => Self::open(endpoint).await?,
+            });
+        }
+        Ok(all)
+    }
+
+    fn new(protocol: Protocol) -> Self {
+        Self {
+            protocol,
             buffer: Vec::with_capacity(4096),
-        })
+        }
     }
 
     /// Sends a whole request and reads the whole response: its status and its body (as chunks, where
-    /// the server sent chunks).
+    /// the server sent chunks). The status of a gRPC call is 200 if it has succeeded, and 500 otherwise.
     pub async fn round_trip(&mut self, request: &[u8]) -> Result<(u16, &[u8])> {
-        self.stream.write(request).await?;
-        self.buffer.clear();
+        let buffer = &mut self.buffer;
+        buffer.clear();
+        match &mut self.protocol {
+            Protocol::Http(stream) => stream.round_trip(request, buffer).await,
+            Protocol::Grpc(channel) => {
+                let has_succeeded = channel.round_trip(request, buffer).await?;
+                Ok((if has_succeeded { 200 } else { 500 }, buffer))
+            }
+        }
+    }
+}
+
+impl Stream {
+    /// One exchange of HTTP/1.1.
+    async fn round_trip<'a>(
+        &mut self,
+        request: &[u8],
+        buffer: &'a mut Vec<u8>,
+    ) -> Result<(u16, &'a [u8])> {
+        self.write_all(request).await?;
+        self.flush().await?;
         let head_end = loop {
-            if let Some(at) = find(&self.buffer, b"\r\n\r\n") {
+            if let Some(at) = find(buffer, b"\r\n\r\n") {
                 break at + 4;
             }
-            self.read_more().await?;
+            self.read_more(buffer).await?;
         };
-        let head = Head::parse(&self.buffer[..head_end])?;
+        let head = Head::parse(&buffer[..head_end])?;
         match head.length {
             Some(length) => {
-                while self.buffer.len() < head_end + length {
-                    self.read_more().await?;
+                while buffer.len() < head_end + length {
+                    self.read_more(buffer).await?;
                 }
             }
             None => {
-                while !self.buffer[head_end..].ends_with(b"0\r\n\r\n") {
-                    self.read_more().await?;
+                while !buffer[head_end..].ends_with(b"0\r\n\r\n") {
+                    self.read_more(buffer).await?;
                 }
             }
         }
-        Ok((head.status, &self.buffer[head_end..]))
+        Ok((head.status, &buffer[head_end..]))
     }
 
-    async fn read_more(&mut self) -> Result<()> {
-        match self.stream.read(&mut self.buffer).await? {
+    async fn read_more(&mut self, buffer: &mut Vec<u8>) -> Result<()> {
+        match self.read_buf(buffer).await? {
             0 => Err(Error::new(
                 ErrorKind::UnexpectedEof,
                 "the server closed the connection",
@@ -133,25 +201,45 @@ impl Connection {
             _ => Ok(()),
         }
     }
-}
 
-impl Stream {
-    async fn write(&mut self, bytes: &[u8]) -> Result<()> {
+    fn writer(&mut self) -> Pin<&mut (dyn AsyncWrite + Unpin)> {
         match self {
-            Self::Plain(stream) => stream.write_all(bytes).await,
-            Self::Tls(stream) => {
-                stream.write_all(bytes).await?;
-                stream.flush().await
-            }
+            Self::Plain(stream) => Pin::new(stream),
+            Self::Tls(stream) => Pin::new(stream),
         }
     }
+}
 
-    /// Appends what has arrived to the buffer, and returns its length.
-    async fn read(&mut self, buffer: &mut Vec<u8>) -> Result<usize> {
-        match self {
-            Self::Plain(stream) => stream.read_buf(buffer).await,
-            Self::Tls(stream) => stream.read_buf(buffer).await,
+impl AsyncRead for Stream {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<Result<()>> {
+        match self.get_mut() {
+            Self::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
+            Self::Tls(stream) => Pin::new(stream).poll_read(context, buffer),
         }
+    }
+}
+
+/// Without vectored writes: with them, `h2` makes a system call for each message of 256 bytes or more, instead of one
+/// for all calls that wait.
+impl AsyncWrite for Stream {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<Result<usize>> {
+        self.get_mut().writer().poll_write(context, bytes)
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
+        self.get_mut().writer().poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
+        self.get_mut().writer().poll_shutdown(context)
     }
 }
 
