@@ -7,8 +7,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use portolan_tests::{Cluster, Daemon, Disk, Setup, Workload, eventually};
+use portolan_tests::{Cluster, Daemon, Disk, Process, Setup, Workload, eventually};
 use tempfile::TempDir;
+
+use crate::plugin_group::prints;
 
 const DISK_BYTES: u64 = 96 << 20;
 
@@ -124,6 +126,24 @@ async fn a_disk_that_is_full_or_fails_or_is_read_only_ends_a_member_and_costs_no
     member.start_ready().await;
     assert_eq!(member.client().read("first").await.unwrap(), "kept");
     assert_eq!(put_aside(disk.path()), "");
+}
+
+#[tokio::test]
+async fn a_disk_returns_from_a_power_cut_though_another_namespace_has_it_mounted() {
+    let disk = Disk::new(DISK_BYTES).unwrap();
+    let file = disk.path().join("file");
+    fs::write(&file, "kept").unwrap();
+    disk.sync();
+
+    let home = TempDir::new().unwrap();
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--mount", "sh", "-c", "echo ready && exec sleep 600"]);
+    let bystander = Process::start("bystander", unshare, &home.path().join("log"));
+    prints(&bystander, "ready").await;
+
+    disk.cut_power().await;
+    assert_eq!(fs::read_to_string(&file).unwrap(), "kept");
+    fs::write(&file, "written again").unwrap();
 }
 
 #[tokio::test]

@@ -103,9 +103,7 @@ impl<'a> Group<'a> {
             home: TempDir::new().expect("create a temporary directory"),
         };
         for place in 0..PLACES {
-            let disk = Disk::new(DISK_BYTES)
-                .inspect_err(|reason| eprintln!("no disks, so none that fail: {reason}"))
-                .ok();
+            let disk = Disk::where_allowed(DISK_BYTES);
             let mut member = group.new_member(place, disk.as_ref());
             if place > 0 {
                 member = member.join(group.board.address(0));

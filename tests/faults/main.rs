@@ -128,8 +128,7 @@ async fn verdict(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_acknowledges_before_the_fsync_is_caught() {
-    if let Err(reason) = Disk::new(8 << 20) {
-        eprintln!("left out, since no disk can be made whose power fails: {reason}");
+    if Disk::where_allowed(8 << 20).is_none() {
         return;
     }
     let story = async |group: &mut Group<'_>, _: &Clients| {

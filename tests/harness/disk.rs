@@ -1,11 +1,12 @@
 //! A small disk for one member. It can fill up and lose its power.
 
+use std::env;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use tempfile::{NamedTempFile, TempDir};
+use tempfile::{NamedTempFile, TempDir, TempPath};
 
 use crate::wait::eventually;
 
@@ -20,7 +21,7 @@ const SHUT_DOWN: &str = "import fcntl, os, struct, sys; \
 /// An ext4 file system on a loop device. Dropping it unmounts and removes it.
 #[derive(Debug)]
 pub struct Disk {
-    image: NamedTempFile,
+    image: TempPath,
     place: TempDir,
 }
 
@@ -39,14 +40,30 @@ impl Disk {
         let image = image.expect("create a disk's image");
         image.as_file().set_len(bytes).expect("size the image");
         let disk = Self {
-            image,
+            image: image.into_temp_path(),
             place: TempDir::new().expect("create a place to mount at"),
         };
         // No blocks are reserved for root, because root fills the disk.
-        let image = disk.image.path().to_string_lossy();
+        let image = disk.image.to_string_lossy();
         run("mkfs.ext4", &["-q", "-F", "-m", "0", &image])?;
         disk.mount()?;
         Ok(disk)
+    }
+
+    /// The same for a test that can go on without it: `None` where mounting is not allowed.
+    ///
+    /// # Panics
+    /// Instead of `None`, under `PORTOLAN_TESTS_STRICT`.
+    pub fn where_allowed(bytes: u64) -> Option<Self> {
+        let is_strict = env::var_os("PORTOLAN_TESTS_STRICT").is_some_and(|it| !it.is_empty());
+        match Self::new(bytes) {
+            Ok(disk) => Some(disk),
+            Err(reason) if is_strict => panic!("cannot make a disk that fails: {reason}"),
+            Err(reason) => {
+                eprintln!("SKIPPED: faults of disks, since none can be made: {reason}");
+                None
+            }
+        }
     }
 
     /// Where its files are.
@@ -68,7 +85,21 @@ impl Disk {
             run("umount", &[&place])
         })
         .await;
+        self.replace_image();
         self.mount().expect("mount the disk again");
+    }
+
+    /// Puts a copy in the place of the image, so that the next mount reads it anew.
+    ///
+    /// A mount namespace that any process has made meanwhile has a copy of the mount, which keeps the dead file
+    /// system and its loop device alive. For the same file, `mount` would take that device, and so that file system.
+    fn replace_image(&self) {
+        let image: &Path = &self.image;
+        let directory = image.parent().expect("the image's directory");
+        let copy = NamedTempFile::new_in(directory).expect("create a disk's image");
+        let [from, to] = [image, copy.path()].map(Path::to_string_lossy);
+        run("cp", &["--sparse=always", &from, &to]).expect("copy the image");
+        copy.persist(image).expect("replace the image");
     }
 
     /// Fills the disk.
@@ -96,7 +127,7 @@ impl Disk {
     }
 
     fn mount(&self) -> Result<(), String> {
-        let (image, place) = (self.image.path(), self.place.path());
+        let (image, place) = (&*self.image, self.place.path());
         let [image, place] = [image, place].map(Path::to_string_lossy);
         run("mount", &["-o", "loop", &image, &place])
     }
