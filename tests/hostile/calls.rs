@@ -7,8 +7,8 @@ use std::{
 
 use crate::common::{component, eventually, grants, load, manifest, options, sandbox, tell};
 use portolan_sandbox::{
-    CallError, Change, Features, Grants, Outcome, Plugin, ProviderError, RecordKey, RecordSet,
-    Sandbox,
+    CallError, Change, Features, Grants, Outcome, Plugin, Plugins, ProviderError, RecordKey,
+    RecordSet, Sandbox, SandboxOptions,
 };
 use serde_json::json;
 
@@ -309,9 +309,22 @@ async fn there_is_nothing_around_a_plugin() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn logging_is_capped_and_never_fails_a_call() {
-    let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "chatty").await.dns(grants(json!([])));
-    tell(&plugin, "log 2000").await.unwrap();
+    // The plugin writes in turns a line of 13 bytes to the log, and one of 14 bytes to stdout.
+    let all = ["line number=0", "also on stdout", "line number=1"];
+    for (log_lines, log_bytes, kept) in [(3, 1 << 20, 3), (2_000, 13 + 14, 2)] {
+        let sandbox = sandbox(SandboxOptions {
+            log_lines,
+            log_bytes,
+            compute_ms: 30_000,
+            deadline_ms: 60_000,
+            ..options()
+        });
+        let plugin = load(&sandbox, "chatty").await.dns(grants(json!([])));
+        tell(&plugin, "log 2000").await.unwrap();
+        let log = Plugins::open(sandbox, None).await.unwrap().log("chatty", 0);
+        let logged: Vec<&str> = log.iter().map(|line| line.text.as_str()).collect();
+        assert_eq!(logged, all[..kept], "{log_lines} lines, {log_bytes} bytes");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
