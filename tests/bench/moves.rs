@@ -154,7 +154,7 @@ impl Stage {
         for host in 1..=2 * SHARDS {
             let host = u8::try_from(host).expect("few hosts");
             let options = RedisOptions {
-                host: Ipv4Addr::new(127, 71, 0, host),
+                host: Ipv4Addr::new(127, 71, 0, host).into(),
                 ..RedisOptions::new(Flavour::Valkey9)
             };
             nodes.push(RedisServer::start(options).await);

@@ -27,7 +27,7 @@ async fn stage() -> RealStage {
     let mut nodes = vec![];
     for host in 0..2 * SHARDS {
         let options = RedisOptions {
-            host: Ipv4Addr::new(127, 66, 0, host as u8 + 1),
+            host: Ipv4Addr::new(127, 66, 0, host as u8 + 1).into(),
             ..RedisOptions::new(Flavour::Valkey9)
         };
         nodes.push(RedisServer::start(options).await);

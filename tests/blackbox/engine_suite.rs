@@ -1,4 +1,5 @@
-//! The engines pass their suite on the stand-in for Kvrocks, on Redis 7 and on Valkey 9.
+//! The engines pass their suite on Kvrocks, Redis 7 and Valkey 9, and on the stand-in for a Kvrocks that can
+//! pause writes.
 
 use std::collections::HashMap;
 
@@ -103,15 +104,27 @@ impl Stage for StandIns {
 }
 
 struct Servers {
-    engine: portolan_engine::Redis,
+    engine: Box<dyn Engine>,
+    kind: EngineKind,
     flavour: Flavour,
     nodes: Mutex<HashMap<String, RedisServer>>,
 }
 
 impl Servers {
     fn new(flavour: Flavour) -> Self {
+        let (engine, kind): (Box<dyn Engine>, _) = match flavour {
+            Flavour::Kvrocks => (
+                Box::new(portolan_engine::Kvrocks::new("suite")),
+                EngineKind::Kvrocks,
+            ),
+            Flavour::Redis7 | Flavour::Valkey9 => (
+                Box::new(portolan_engine::Redis::new("suite")),
+                EngineKind::Redis,
+            ),
+        };
         Self {
-            engine: portolan_engine::Redis::new("suite"),
+            engine,
+            kind,
             flavour,
             nodes: Mutex::default(),
         }
@@ -121,18 +134,15 @@ impl Servers {
 #[async_trait(?Send)]
 impl Stage for Servers {
     fn engine(&self) -> &dyn Engine {
-        &self.engine
+        &*self.engine
     }
 
     fn kind(&self) -> EngineKind {
-        EngineKind::Redis
+        self.kind
     }
 
     async fn node(&self) -> Access {
-        let options = RedisOptions {
-            password: Some(PASSWORD.to_owned()),
-            ..RedisOptions::new(self.flavour)
-        };
+        let options = RedisOptions::new(self.flavour).with_password(PASSWORD);
         let node = RedisServer::start(options).await;
         let access = access(&node.addr());
         self.nodes.lock().await.insert(node.addr(), node);
@@ -160,6 +170,13 @@ impl Stage for Servers {
 
 mod stand_in {
     portolan_engine::engine_suite!(super::StandIns::new());
+}
+
+mod kvrocks {
+    portolan_engine::engine_suite!({
+        portolan_tests::needs_kvrocks!();
+        super::Servers::new(portolan_tests::Flavour::Kvrocks)
+    });
 }
 
 mod redis {

@@ -214,7 +214,7 @@ async fn slots_move_under_load(flavour: Flavour) {
         let job = stage.job(id).await?;
         let is_under_way = match flavour {
             Flavour::Redis7 => job["slots_done"].as_u64() > Some(0),
-            Flavour::Valkey9 => job["state"] == "running" || job["state"] == "done",
+            _ => job["state"] == "running" || job["state"] == "done",
         };
         if is_under_way {
             Ok(())
@@ -241,8 +241,8 @@ async fn slots_move_under_load(flavour: Flavour) {
             assert!((1..4_461).contains(&moved), "{job}");
         }
         // Atomic migration moves all slots or none, and may finish before the request to cancel it.
-        Flavour::Valkey9 if state == "done" => assert_eq!(moved, 4_461, "{job}"),
-        Flavour::Valkey9 => assert_eq!(moved, 0, "{job}"),
+        _ if state == "done" => assert_eq!(moved, 4_461, "{job}"),
+        _ => assert_eq!(moved, 0, "{job}"),
     }
     stage.nodes_agree().await;
     load.goes_on_for(500).await;

@@ -26,6 +26,7 @@ mod key_watch;
 mod knot;
 mod kvrocks;
 mod load;
+mod managed_cluster;
 mod nameserver;
 mod network;
 mod plugin;
@@ -58,6 +59,7 @@ pub use in_process::InProcess;
 pub use key_watch::{KeyEvent, KeyWatch};
 pub use kvrocks::{Kvrocks, KvrocksNode, KvrocksOptions, KvrocksVersion, hash_slot};
 pub use load::{Load, Measured, Rng};
+pub use managed_cluster::{CLUSTER, ManagedCluster};
 pub use nameserver::{NameServer, ShownRecord};
 pub use network::Network;
 pub use plugin::Plugin;
@@ -68,7 +70,7 @@ pub use process::{Process, cpu_seconds};
 pub use proxy::{Hold, HoldingProxy};
 pub use redis::{
     ClusterClient, ClusterLoad, Flavour, KeyHistory, LoadReport, Loss, Losses, RedisOptions,
-    RedisServer, SetError, redis_cluster_by_hand,
+    RedisServer, SetError, lacks_kvrocks, redis_cluster_by_hand,
 };
 pub use resp::{Resp, RespClient};
 pub use router::{Line, Router};

@@ -66,6 +66,27 @@ impl ClusterLoad {
         writers: usize,
         interval: Duration,
     ) -> Self {
+        Self::spawn(seeds, password, writers, interval, Keys::Overwritten)
+    }
+
+    /// The same, with a new key for each write. No later write covers a lost one, so each lost write is one
+    /// lost key.
+    pub fn start_distinct(
+        seeds: &[String],
+        password: Option<&str>,
+        writers: usize,
+        interval: Duration,
+    ) -> Self {
+        Self::spawn(seeds, password, writers, interval, Keys::Distinct)
+    }
+
+    fn spawn(
+        seeds: &[String],
+        password: Option<&str>,
+        writers: usize,
+        interval: Duration,
+        keys: Keys,
+    ) -> Self {
         let load = LOADS.fetch_add(1, Ordering::Relaxed);
         let shared = Arc::new(Shared {
             stop: AtomicBool::new(false),
@@ -80,6 +101,7 @@ impl ClusterLoad {
                 client: ClusterClient::new(seeds, password),
                 shared: shared.clone(),
                 interval,
+                keys,
             };
             tasks.spawn(writer.run());
         }
@@ -129,11 +151,19 @@ impl ClusterLoad {
     }
 }
 
+/// Which keys a writer writes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Keys {
+    Overwritten,
+    Distinct,
+}
+
 struct Writer {
     name: String,
     client: ClusterClient,
     shared: Arc<Shared>,
     interval: Duration,
+    keys: Keys,
 }
 
 /// One of a writer's slots.
@@ -143,6 +173,14 @@ struct Lane {
     generation: u32,
     next: u64,
     gap: Gap,
+}
+
+impl Lane {
+    /// Goes on with another key of the same slot.
+    fn change_key(&mut self) {
+        self.generation += 1;
+        self.next = 1;
+    }
 }
 
 impl Writer {
@@ -185,14 +223,16 @@ impl Writer {
                 self.shared.acknowledged.fetch_add(1, Ordering::Relaxed);
                 self.shared.gap.lock().expect("no writer panicked").close();
                 lane.gap.close();
+                if self.keys == Keys::Distinct {
+                    lane.change_key();
+                }
             }
             Err(SetError::Unknown(_)) => {
                 history.unknown = Some(number);
                 report.unknown += 1;
                 self.shared.unknown.fetch_add(1, Ordering::Relaxed);
                 // The slot stays, the key does not: see `KeyHistory::unknown`.
-                lane.generation += 1;
-                lane.next = 1;
+                lane.change_key();
             }
             Err(SetError::Refused(reason)) => *report.errors.entry(reason).or_default() += 1,
         }

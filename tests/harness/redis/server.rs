@@ -1,23 +1,19 @@
 //! One server process with temporary data.
 
-use std::fmt;
-use std::net::Ipv4Addr;
+use std::fs;
+use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::OnceLock;
+use std::sync::Arc;
 
 use tempfile::TempDir;
 
+use super::{Flavour, RedisOptions};
+use crate::network::Network;
 use crate::ports::Port;
 use crate::process::Process;
 use crate::resp::{Resp, RespClient};
 use crate::wait::eventually;
-
-/// Where Debian's `redis-server` is found.
-const REDIS: &str = "redis-server";
-
-/// Prints where Valkey's server is, and installs it where it is missing.
-const VALKEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/valkey/install.sh");
 
 /// The cluster bus listens this far above the port, as every client and tool expects.
 const BUS_OFFSET: u16 = 10_000;
@@ -25,88 +21,10 @@ const BUS_OFFSET: u16 = 10_000;
 /// The bus stays below the range from which the kernel picks source ports.
 const HIGHEST_PORT: u16 = 22_000;
 
-/// Which server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Flavour {
-    /// Debian's Redis 7.0.
-    #[default]
-    Redis7,
-    /// Valkey 9, with atomic slot migration.
-    Valkey9,
-}
+/// The data directory, below a server's home.
+const DATA: &str = "data";
 
-impl Flavour {
-    fn program(self) -> PathBuf {
-        static VALKEY_SERVER: OnceLock<PathBuf> = OnceLock::new();
-        match self {
-            Self::Redis7 => PathBuf::from(REDIS),
-            Self::Valkey9 => VALKEY_SERVER.get_or_init(installed_valkey).clone(),
-        }
-    }
-}
-
-impl fmt::Display for Flavour {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Redis7 => "Redis 7",
-            Self::Valkey9 => "Valkey 9",
-        })
-    }
-}
-
-fn installed_valkey() -> PathBuf {
-    let output = Command::new(VALKEY)
-        .output()
-        .unwrap_or_else(|error| panic!("cannot run {VALKEY}: {error}"));
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        output.status.success(),
-        "{VALKEY} failed (it needs python3 with venv): {said}"
-    );
-    PathBuf::from(String::from_utf8_lossy(&output.stdout).trim())
-}
-
-/// How a server is started.
-#[derive(Debug, Clone)]
-pub struct RedisOptions {
-    /// Which server.
-    pub flavour: Flavour,
-    /// Whether in cluster mode.
-    pub cluster: bool,
-    /// The password for clients and among the servers.
-    pub password: Option<String>,
-    /// After this many milliseconds of silence the servers call another one down (`cluster-node-timeout`).
-    pub node_timeout_ms: u64,
-    /// Where it listens: 127.0.0.1, or another address of loopback, as on a machine of its own.
-    pub host: Ipv4Addr,
-    /// Which port; a free one unless given.
-    pub port: Option<u16>,
-    /// More settings, which override those of the harness.
-    pub settings: Vec<(&'static str, String)>,
-}
-
-impl RedisOptions {
-    /// A server in cluster mode on a free port, without a password.
-    pub fn new(flavour: Flavour) -> Self {
-        Self {
-            flavour,
-            cluster: true,
-            password: None,
-            node_timeout_ms: 15_000,
-            host: Ipv4Addr::LOCALHOST,
-            port: None,
-            settings: vec![],
-        }
-    }
-}
-
-impl Default for RedisOptions {
-    fn default() -> Self {
-        Self::new(Flavour::default())
-    }
-}
-
-/// A server on loopback. Dropping it ends it and removes its data.
+/// A real server that speaks the protocol of Redis, of any [`Flavour`]. Dropping it ends it and removes its data.
 #[derive(Debug)]
 pub struct RedisServer {
     process: Process,
@@ -149,6 +67,19 @@ impl RedisServer {
         servers
     }
 
+    /// Starts an equal server on each of these hosts.
+    pub async fn start_on(
+        network: &Arc<Network>,
+        hosts: Range<u8>,
+        options: &RedisOptions,
+    ) -> Vec<Self> {
+        let mut servers = Vec::new();
+        for host in hosts {
+            servers.push(Self::start(options.clone().on(network, host)).await);
+        }
+        servers
+    }
+
     /// Waits until it serves: while it loads its data, it answers with errors.
     async fn answering(&mut self) {
         let (addr, password) = (self.addr(), self.options.password.clone());
@@ -167,13 +98,13 @@ impl RedisServer {
         .await;
     }
 
-    /// `ip:port`.
+    /// `ip:port`, with an IPv6 address in brackets.
     pub fn addr(&self) -> String {
-        format!("{}:{}", self.options.host, self.port.number())
+        SocketAddr::new(self.options.host, self.port.number()).to_string()
     }
 
     /// The address without the port.
-    pub fn host(&self) -> Ipv4Addr {
+    pub fn host(&self) -> IpAddr {
         self.options.host
     }
 
@@ -190,6 +121,28 @@ impl RedisServer {
     /// Which server it is.
     pub fn flavour(&self) -> Flavour {
         self.options.flavour
+    }
+
+    /// How it is started.
+    pub fn options(&self) -> &RedisOptions {
+        &self.options
+    }
+
+    /// Changes a setting from its next start on.
+    pub fn configure(&mut self, name: &'static str, value: &str) {
+        self.options.settings.push((name, value.to_owned()));
+    }
+
+    /// Its data directory, with `nodes.conf`.
+    pub fn data(&self) -> PathBuf {
+        self.home.path().join(DATA)
+    }
+
+    /// Kills it and empties its data directory.
+    pub fn wipe(&mut self) {
+        self.kill();
+        fs::remove_dir_all(self.data()).expect("remove the data directory");
+        fs::create_dir(self.data()).expect("create the data directory");
     }
 
     /// `kill -9`, and waits until it is gone. The data stays.
@@ -238,6 +191,23 @@ impl RedisServer {
         self.process.resume();
     }
 
+    /// Drops the packets between it and another server of its network. Clients still reach both.
+    pub fn cut_from(&self, other: &Self) {
+        let (network, host) = self.place();
+        network.cut(host, other.place().1);
+    }
+
+    /// Ends [`Self::cut_from`].
+    pub fn reconnect_to(&self, other: &Self) {
+        let (network, host) = self.place();
+        network.mend(host, other.place().1);
+    }
+
+    fn place(&self) -> (&Network, u8) {
+        let (network, host) = self.options.at.as_ref().expect("it runs in a network");
+        (network, *host)
+    }
+
     /// A new connection that has authenticated.
     pub async fn client(&self) -> RespClient {
         authenticated(&self.addr(), self.options.password.as_deref())
@@ -252,7 +222,11 @@ impl RedisServer {
 
     /// The node's id in its cluster.
     pub async fn id(&self) -> String {
-        self.call(&["CLUSTER", "MYID"]).await.text()
+        let command = match self.flavour() {
+            Flavour::Kvrocks => "CLUSTERX",
+            Flavour::Redis7 | Flavour::Valkey9 => "CLUSTER",
+        };
+        self.once_loaded(&[command, "MYID"]).await.text()
     }
 
     /// Everything that it has logged so far, over all of its starts.
@@ -295,38 +269,10 @@ fn with_bus(number: u16) -> Option<(Port, Port)> {
     Some((Port::take(number)?, Port::take(bus)?))
 }
 
-/// Acknowledged writes survive `kill -9`: they are in the append-only file, if not yet on the disk.
-/// Replicas join without the delay in which a busy master waits for more of them.
 fn launch(options: &RedisOptions, home: &Path, port: &Port) -> Process {
-    let number = port.number().to_string();
-    let node_timeout = options.node_timeout_ms.to_string();
-    let mut command = Command::new(options.flavour.program());
-    command.arg("--dir").arg(home);
-    let mut set = |name: &str, value: &str| {
-        command.args([&format!("--{name}"), value]);
-    };
-    let host = options.host.to_string();
-    set("bind", &host);
-    // The others know a node by the address that it comes from.
-    set("bind-source-addr", &host);
-    set("port", &number);
-    set("appendonly", "yes");
-    set("appendfsync", "no");
-    set("save", "");
-    set("repl-diskless-sync-delay", "0");
-    set("enable-debug-command", "yes");
-    if options.cluster {
-        set("cluster-enabled", "yes");
-        set("cluster-config-file", "nodes.conf");
-        set("cluster-node-timeout", &node_timeout);
-    }
-    if let Some(password) = &options.password {
-        set("requirepass", password);
-        set("masterauth", password);
-    }
-    for (name, value) in &options.settings {
-        set(name, value);
-    }
-    let name = format!("{} on port {number}", options.flavour);
+    let data = home.join(DATA);
+    fs::create_dir_all(&data).expect("create the data directory");
+    let command = options.command(&home.join("server.conf"), &data, port.number());
+    let name = format!("{} on port {}", options.flavour, port.number());
     Process::start(&name, command, &home.join("log"))
 }

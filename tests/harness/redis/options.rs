@@ -1,0 +1,147 @@
+//! How a server is configured.
+
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+
+use super::Flavour;
+use crate::network::Network;
+
+/// Acknowledged writes survive `kill -9`: they are in the append-only file, if not yet on the disk.
+/// Replicas join without the delay in which a busy master waits for more of them.
+const REDIS_SETTINGS: &[(&str, &str)] = &[
+    ("appendonly", "yes"),
+    ("appendfsync", "no"),
+    ("save", ""),
+    ("repl-diskless-sync-delay", "0"),
+    ("enable-debug-command", "yes"),
+];
+
+/// A node small enough that dozens run at once. What bears on its data is left at the defaults of Kvrocks.
+const KVROCKS_SETTINGS: &[(&str, &str)] = &[
+    ("log-dir", "stdout"),
+    ("workers", "1"),
+    ("maxclients", "300"),
+    ("rocksdb.write_buffer_size", "8"),
+    ("rocksdb.block_cache_size", "16"),
+    ("rocksdb.max_open_files", "256"),
+];
+
+/// How a server is started.
+#[derive(Debug, Clone)]
+pub struct RedisOptions {
+    /// Which server.
+    pub flavour: Flavour,
+    /// Whether in cluster mode.
+    pub cluster: bool,
+    /// The password for clients and among the servers.
+    pub password: Option<String>,
+    /// After this many milliseconds of silence the servers call another one down (`cluster-node-timeout`).
+    /// Kvrocks has no such setting.
+    pub node_timeout_ms: u64,
+    /// Where it listens: 127.0.0.1, `::1`, or another address of loopback, as on a machine of its own.
+    pub host: IpAddr,
+    /// The network host to run on; `None` for this one. See [`Self::on`].
+    pub at: Option<(Arc<Network>, u8)>,
+    /// Which port; a free one unless given.
+    pub port: Option<u16>,
+    /// More settings, which override those of the harness.
+    pub settings: Vec<(&'static str, String)>,
+}
+
+impl RedisOptions {
+    /// A server in cluster mode on a free port, without a password.
+    pub fn new(flavour: Flavour) -> Self {
+        Self {
+            flavour,
+            cluster: true,
+            password: None,
+            node_timeout_ms: 15_000,
+            host: Ipv4Addr::LOCALHOST.into(),
+            at: None,
+            port: None,
+            settings: vec![],
+        }
+    }
+
+    /// Adds a line of the configuration, such as `use-rsid-psync yes`.
+    #[must_use]
+    pub fn with(mut self, name: &'static str, value: &str) -> Self {
+        self.settings.push((name, value.to_owned()));
+        self
+    }
+
+    /// Requires a password.
+    #[must_use]
+    pub fn with_password(mut self, password: &str) -> Self {
+        self.password = Some(password.to_owned());
+        self
+    }
+
+    /// Runs on a host of a network, and listens at its address.
+    #[must_use]
+    pub fn on(mut self, network: &Arc<Network>, host: u8) -> Self {
+        self.host = network.address(host).into();
+        self.at = Some((Arc::clone(network), host));
+        self
+    }
+
+    /// The command that starts the server. Kvrocks reads its settings from `file`, which this writes.
+    pub(super) fn command(&self, file: &Path, data: &Path, port: u16) -> Command {
+        let settings = self.all_settings(data, port);
+        let mut command = Command::new(self.flavour.program());
+        if self.flavour == Flavour::Kvrocks {
+            let line = |(name, value): &(&str, String)| format!("{name} {value:?}\n");
+            let text: String = settings.iter().map(line).collect();
+            fs::write(file, text).expect("write the configuration");
+            command.arg("-c").arg(file);
+        } else {
+            for (name, value) in settings {
+                command.arg(format!("--{name}")).arg(value);
+            }
+        }
+        match &self.at {
+            Some((network, host)) => network.on(*host, &command),
+            None => command,
+        }
+    }
+
+    /// Of two settings with one name, the later one counts.
+    fn all_settings(&self, data: &Path, port: u16) -> Vec<(&'static str, String)> {
+        let mut all = vec![];
+        let mut set = |name: &'static str, value: &str| all.push((name, value.to_owned()));
+        let host = self.host.to_string();
+        set("dir", data.to_str().expect("a UTF-8 path"));
+        set("bind", &host);
+        set("port", &port.to_string());
+        set("cluster-enabled", if self.cluster { "yes" } else { "no" });
+        if let Some(password) = &self.password {
+            set("requirepass", password);
+            set("masterauth", password);
+        }
+        let fixed = if self.flavour == Flavour::Kvrocks {
+            KVROCKS_SETTINGS
+        } else {
+            // The others know a node by the address that it comes from.
+            set("bind-source-addr", &host);
+            set("cluster-node-timeout", &self.node_timeout_ms.to_string());
+            if self.at.is_some() {
+                set("protected-mode", "no");
+            }
+            REDIS_SETTINGS
+        };
+        for (name, value) in fixed {
+            set(name, value);
+        }
+        all.extend(self.settings.iter().cloned());
+        all
+    }
+}
+
+impl Default for RedisOptions {
+    fn default() -> Self {
+        Self::new(Flavour::default())
+    }
+}
