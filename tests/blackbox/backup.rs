@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use portolan_tests::{
-    AliStub, Client, Cluster, Daemon, History, Setup, Workload, built_plugins, eventually,
+    AliStub, Client, Cluster, Daemon, Flavour, History, Setup, Workload, built_plugins, eventually,
     files_containing, flip_bit, truncate,
 };
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::command_line::portolan;
 use crate::dns::{bind, in_sync, want_accepted};
-use crate::stage::{CLUSTER, Stage};
+use crate::stage::{CLUSTER, RealStage};
 
 const ZONE: &str = "example.com";
 const KEY_ID: &str = "LTAI-of-a-test";
@@ -103,7 +103,7 @@ fn check_moment(contents: &BTreeMap<String, String>, history: &History) {
 
 #[tokio::test]
 async fn a_backup_under_load_becomes_a_new_group_with_the_same_data() {
-    let mut stage = Stage::new(2, 1).await;
+    let mut stage = RealStage::real(Flavour::Redis7, 2, 1).await;
     let client = stage.client();
     let server = bound(&client).await;
     provider_works(&client, "192.0.2.1").await;

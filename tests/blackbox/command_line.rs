@@ -1,4 +1,4 @@
-//! Sharded clusters and DNS steering from the command line: the real binary as a process, against three
+//! Sharded clusters and DNS steering from the command line: the real binary as a process, against running
 //! members.
 
 mod dns;
@@ -12,12 +12,12 @@ mod zone_files;
 use std::fs;
 use std::process::Stdio;
 
-use portolan_tests::{Cluster, KvrocksNode, Port, eventually, hash_slot};
+use portolan_tests::{Cluster, Flavour, Port, RedisServer, eventually, needs_kvrocks};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use self::ran::{Ran, command, ran, with_input};
-use crate::stage::Stage;
+use crate::stage::{RealStage, hold_migration, kvrocks, release_migration};
 
 /// What a command prints, and its exit code.
 pub(crate) async fn portolan(group: &Cluster, line: &str) -> (String, Option<i32>) {
@@ -27,13 +27,17 @@ pub(crate) async fn portolan(group: &Cluster, line: &str) -> (String, Option<i32
 
 #[tokio::test]
 async fn a_cluster_is_shown_as_tables_and_a_map_of_its_slots() {
-    let stage = Stage::new(2, 2).await;
+    needs_kvrocks!();
+    let stage = RealStage::real(Flavour::Kvrocks, 2, 2).await;
     assert_eq!(stage.portolan("namespace list").await.done(), "ns\n");
     assert_eq!(stage.portolan("cluster list ns").await.done(), "c\n");
 
     let shown = stage.portolan("cluster show ns/c").await.done();
-    let ids: Vec<String> = stage.nodes.iter().map(KvrocksNode::node_id).collect();
-    let addrs: Vec<String> = stage.nodes.iter().map(KvrocksNode::addr).collect();
+    let mut ids = vec![];
+    for node in &stage.nodes {
+        ids.push(node.id().await);
+    }
+    let addrs = stage.seeds();
     let wide = addrs.iter().map(String::len).max().unwrap();
     let node = |shard: &str, role: &str, addr: &str, id: &str| {
         format!("{shard:<5}  {role:<6}  {addr:<wide$}  {id}")
@@ -75,15 +79,15 @@ async fn a_cluster_is_shown_as_tables_and_a_map_of_its_slots() {
 #[tokio::test]
 async fn clusters_are_made_changed_and_taken_away_and_no_password_is_an_argument() {
     const PASSWORD: &str = "correct horse";
-    let stage = Stage::new(1, 1).await;
+    needs_kvrocks!();
+    let stage = RealStage::kvrocks(1, 1).await;
     let home = TempDir::new().unwrap();
     let file = home.path().join("password");
     fs::write(&file, format!("{PASSWORD}\n")).unwrap();
-    let (one, two, three) = (
-        stage.spare(PASSWORD).await,
-        stage.spare(PASSWORD).await,
-        stage.spare(PASSWORD).await,
-    );
+    let mut spare = RedisServer::start_many(3, &kvrocks().with_password(PASSWORD)).await;
+    let [one, two, three] = &mut spare[..] else {
+        panic!("three nodes")
+    };
     let with_file = format!("--password-file {}", file.display());
 
     let created = stage.portolan("namespace create shop").await.done();
@@ -104,7 +108,7 @@ async fn clusters_are_made_changed_and_taken_away_and_no_password_is_an_argument
     let added = with_input(stage.command(&add), PASSWORD).await;
     let sentence = format!("node {} is in shard 1 of shop/cart\n", three.addr());
     assert_eq!(added.done(), sentence);
-    assert_eq!(three.follows(), Some(two.port()));
+    assert_eq!(three.follows().await, Some(two.addr()));
 
     let hidden = stage.portolan("cluster show shop/cart").await.done();
     assert!(!hidden.contains(PASSWORD) && !hidden.contains("PASSWORD"));
@@ -113,7 +117,7 @@ async fn clusters_are_made_changed_and_taken_away_and_no_password_is_an_argument
 
     // A node that does not get a change is a warning, not a failure.
     one.kill();
-    let remove = format!("node remove shop/cart 1 {}", three.node_id());
+    let remove = format!("node remove shop/cart 1 {}", three.id().await);
     let removed = stage.portolan(&remove).await;
     let warning = format!("portolan: warning: node {} has not received", one.addr());
     assert!(removed.stderr.starts_with(&warning), "{}", removed.stderr);
@@ -139,7 +143,8 @@ async fn clusters_are_made_changed_and_taken_away_and_no_password_is_an_argument
 
 #[tokio::test]
 async fn migrations_are_waited_for_listed_and_changed() {
-    let stage = Stage::new(2, 1).await;
+    needs_kvrocks!();
+    let stage = RealStage::kvrocks(2, 1).await;
     let waited = stage.portolan("migrate ns/c 0-99,200 --to 1 --wait").await;
     assert!(!waited.stderr.contains('\u{1b}'), "{}", waited.stderr);
     for slots in ["0-99", "200"] {
@@ -151,13 +156,9 @@ async fn migrations_are_waited_for_listed_and_changed() {
     let map = format!("1  ▒{}{}   8293   50.6%", "·".repeat(31), "█".repeat(32));
     assert!(shown.contains(&map), "no {map:?} in\n{shown}");
 
-    // One migration that a key keeps running, and one that waits behind it in the queue.
-    stage.net.hold_migrations();
-    let mut keys = (0..).map(|n| format!("key-{n}"));
-    let key = keys.find(|key| hash_slot(key.as_bytes()) < 8_192 && hash_slot(key.as_bytes()) > 200);
-    let key = key.unwrap();
-    stage.nodes[0].put(&key, "value");
-    let slot = hash_slot(key.as_bytes());
+    // One migration that is kept running, and one that waits behind it in the queue.
+    let slot = 300;
+    hold_migration(&stage.nodes[0], slot).await;
     let line = format!("migrate ns/c {slot} --to 1 --json");
     let queued = stage.portolan(&line).await.json();
     let first = queued["migrations"][0].to_string();
@@ -211,7 +212,7 @@ async fn migrations_are_waited_for_listed_and_changed() {
     let ended: Value = serde_json::from_str(&ended.stdout).unwrap();
     assert_eq!(ended["migrations"][0]["state"], "cancelled");
 
-    stage.net.release_migrations();
+    release_migration(&stage.nodes[0]).await;
     let listed = eventually("the first migration is done", async || {
         let listed = stage.portolan("migrate list ns/c").await.done();
         let words = listed.lines().map(|line| line.split_whitespace().collect());
@@ -228,14 +229,10 @@ async fn migrations_are_waited_for_listed_and_changed() {
 
 #[tokio::test]
 async fn a_failover_by_hand_is_told_and_stands_in_the_events() {
-    let stage = Stage::new(1, 2).await;
+    needs_kvrocks!();
+    let stage = RealStage::kvrocks(1, 2).await;
     let replica = &stage.nodes[1];
-    eventually("the replica follows", async || match replica.follows() {
-        Some(_) => Ok(()),
-        None => Err("it does not"),
-    })
-    .await;
-    let line = format!("failover ns/c 0 --to {}", replica.node_id());
+    let line = format!("failover ns/c 0 --to {}", replica.id().await);
     let told = eventually("the failover is done", async || {
         let ran = stage.portolan(&line).await;
         match ran.code {
@@ -244,7 +241,7 @@ async fn a_failover_by_hand_is_told_and_stands_in_the_events() {
         }
     })
     .await;
-    let id = replica.node_id();
+    let id = replica.id().await;
     assert_eq!(
         told,
         format!("node {id} is the master of shard 0 of ns/c\n")
@@ -271,7 +268,8 @@ async fn a_failover_by_hand_is_told_and_stands_in_the_events() {
 
 #[tokio::test]
 async fn every_failure_is_a_sentence_and_has_its_exit_code() {
-    let stage = Stage::new(1, 1).await;
+    needs_kvrocks!();
+    let stage = RealStage::kvrocks(1, 1).await;
     let nobody = Port::reserve();
     let nobody = format!("namespace list --server 127.0.0.1:{}", nobody.number());
     for (line, code, part) in [

@@ -63,6 +63,7 @@ mod shards_kvrocks;
 mod shards_migration;
 mod shards_operations;
 mod shards_rebalance;
+mod shards_stand_in;
 mod storage_faults;
 mod tls;
 mod tours;

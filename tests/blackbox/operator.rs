@@ -4,13 +4,13 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use portolan_tests::{Client, Cluster, Daemon, Setup, eventually};
+use portolan_tests::{Client, Cluster, Daemon, Setup, eventually, needs_kvrocks};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::stage::Stage;
+use crate::stage::RealStage;
 
 /// The kinds of trouble that a member reports.
 async fn troubles(client: &Client) -> Result<Vec<String>, String> {
@@ -128,7 +128,8 @@ async fn a_leader_that_was_taken_out_says_so_and_where_the_group_is() {
 
 #[tokio::test]
 async fn a_node_that_is_down_is_trouble() {
-    let stage = Stage::new(1, 2).await;
+    needs_kvrocks!();
+    let mut stage = RealStage::kvrocks(1, 2).await;
     let leader = stage.group.client(stage.group.leader().await);
     in_trouble(&leader, &[]).await;
     stage.nodes[1].kill();

@@ -10,8 +10,7 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD
 use portolan_api::routes;
 use portolan_consensus::{Invitation, StandbyCode, key_file};
 use portolan_tests::{
-    AliStub, Client, Daemon, Kvrocks, KvrocksNode, KvrocksOptions, Port, built_plugins, eventually,
-    files,
+    AliStub, Client, Daemon, Port, RedisOptions, RedisServer, built_plugins, eventually, files,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -165,7 +164,7 @@ async fn group(home: &Path, search: &mut Search) -> ([Daemon; 3], String) {
 }
 
 /// What operators set: a token, a DNS account, a webhook and a cluster. They are in use as long as what is returned.
-async fn set_up(client: &Client, search: &mut Search) -> (AliStub, Port, KvrocksNode) {
+async fn set_up(client: &Client, search: &mut Search) -> (AliStub, Port, RedisServer) {
     const HOOK: &str = "the-token-in-the-url-of-a-webhook";
     const SIGNS: &str = "the-secret-that-signs-for-a-webhook";
     const PASSWORD: &str = "the-password-of-all-nodes";
@@ -200,11 +199,7 @@ async fn set_up(client: &Client, search: &mut Search) -> (AliStub, Port, Kvrocks
     search.secret("the URL of a webhook", HOOK);
     search.secret("the secret of a webhook", SIGNS);
 
-    let options = KvrocksOptions {
-        password: PASSWORD.into(),
-        ..KvrocksOptions::default()
-    };
-    let node = Kvrocks::network().start_with(options).await;
+    let node = RedisServer::start(RedisOptions::default().with_password(PASSWORD)).await;
     let namespace = json!({"namespace": "ns"});
     accepted(client, "POST", "/api/v1/namespaces", namespace).await;
     let cluster = json!({"name": "c", "nodes": [node.addr()], "password": PASSWORD});

@@ -1,12 +1,11 @@
-//! The sharded-clusters contract, against stand-ins of Kvrocks nodes.
+//! The sharded-clusters contract, on Kvrocks.
 
-use portolan_tests::{
-    Client, Cluster, Daemon, Kvrocks, KvrocksNode, KvrocksOptions, files_containing,
-};
+use portolan_tests::{Client, Cluster, Daemon, RedisServer, Resp, files_containing, needs_kvrocks};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::shape::assert_covers_shape;
+use crate::stage::{kvrocks, put};
 
 const NAMESPACES: &str = "/api/v1/namespaces";
 const CLUSTERS: &str = "/api/v1/namespaces/test-ns/clusters";
@@ -46,16 +45,23 @@ async fn get(client: &Client, path: &str) -> Value {
     reply.json()["data"].clone()
 }
 
-fn addrs(nodes: &[KvrocksNode]) -> Vec<String> {
-    nodes.iter().map(KvrocksNode::addr).collect()
+fn addrs(nodes: &[RedisServer]) -> Vec<String> {
+    nodes.iter().map(RedisServer::addr).collect()
 }
 
-async fn start(net: &Kvrocks, count: usize) -> Vec<KvrocksNode> {
-    let mut nodes = vec![];
-    for _ in 0..count {
-        nodes.push(net.start().await);
-    }
-    nodes
+/// A node that is in no cluster, and holds a key.
+async fn filled() -> RedisServer {
+    let mut node = RedisServer::start(kvrocks().with("persist-cluster-nodes-enabled", "no")).await;
+    let alone = format!(
+        "{} 127.0.0.1 {} master - 0-16383",
+        "f".repeat(40),
+        node.port()
+    );
+    let reply = node.call(&["CLUSTERX", "SETNODES", &alone, "1"]).await;
+    assert_eq!(reply, Resp::ok());
+    put(&node, "key", "value").await;
+    node.restart().await;
+    node
 }
 
 /// A daemon with `test-ns`, which repairs nothing by itself.
@@ -76,13 +82,13 @@ async fn with_namespace(home: &TempDir) -> (Daemon, Client) {
 
 #[tokio::test]
 async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
+    needs_kvrocks!();
     let group = Cluster::start().await;
     let clients: Vec<Client> = (0..3).map(|index| group.client(index)).collect();
     let [one, two, three] = &clients[..] else {
         panic!("three members")
     };
-    let net = Kvrocks::network();
-    let nodes = start(&net, 6).await;
+    let nodes = RedisServer::start_many(6, &kvrocks()).await;
     let addr = addrs(&nodes);
 
     let namespace = json!({"namespace": "test-ns"});
@@ -129,12 +135,12 @@ async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
             .iter()
             .flat_map(|shard| shard["nodes"].as_array().unwrap()),
     ) {
-        assert_eq!(node.topology_version(), 1);
-        assert_eq!(stored["id"], node.node_id());
+        assert_eq!(node.topology_version().await, 1);
+        assert_eq!(stored["id"], node.id().await);
     }
     assert_eq!(
-        nodes[1].follows(),
-        Some(nodes[0].port()),
+        nodes[1].follows().await,
+        Some(nodes[0].addr()),
         "a replica follows its master"
     );
 
@@ -159,13 +165,19 @@ async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
     ok(three, "POST", &path, node, 201).await;
     let listed = get(one, &path).await;
     assert_covers_shape(&listed["nodes"][1], &shard_example()["nodes"][0]);
-    assert_eq!(nodes[5].follows(), Some(nodes[4].port()));
-    assert!(nodes.iter().all(|node| node.topology_version() == 3));
+    assert_eq!(nodes[5].follows().await, Some(nodes[4].addr()));
+    for node in &nodes {
+        assert_eq!(node.topology_version().await, 3);
+    }
 
     let id = listed["nodes"][1]["id"].as_str().unwrap().to_owned();
     let reply = ok(two, "DELETE", &format!("{path}/{id}"), Value::Null, 200).await;
     assert_eq!(reply["data"], "ok");
-    assert_eq!(nodes[5].topology_version(), -1, "it forgot the cluster");
+    assert_eq!(
+        nodes[5].topology_version().await,
+        -1,
+        "it forgot the cluster"
+    );
     ok(
         two,
         "DELETE",
@@ -174,8 +186,8 @@ async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
         200,
     )
     .await;
-    assert_eq!(nodes[4].topology_version(), -1);
-    assert_eq!(nodes[0].topology_version(), 5);
+    assert_eq!(nodes[4].topology_version().await, -1);
+    assert_eq!(nodes[0].topology_version().await, 5);
 
     // The nodes of a deleted cluster can be used again; one that was only forgotten can be imported as it
     // runs.
@@ -216,14 +228,13 @@ async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
 
 #[tokio::test]
 async fn what_is_wrong_is_refused_with_a_sentence_and_changes_nothing() {
+    needs_kvrocks!();
     let home = TempDir::new().unwrap();
     let (_member, client) = with_namespace(&home).await;
-    let net = Kvrocks::network();
-    let nodes = start(&net, 4).await;
+    let nodes = RedisServer::start_many(4, &kvrocks()).await;
     let addr = addrs(&nodes);
-    let filled = net.start().await;
-    filled.put("key", "value");
-    let gone = net.start().await;
+    let filled = filled().await;
+    let mut gone = RedisServer::start(kvrocks()).await;
     gone.kill();
     let cluster = json!({"name": "test-cluster", "nodes": addr[..2], "replicas": 1});
     ok(&client, "POST", CLUSTERS, cluster.clone(), 201).await;
@@ -478,15 +489,15 @@ async fn what_is_wrong_is_refused_with_a_sentence_and_changes_nothing() {
         get(&client, CLUSTERS).await,
         json!({"clusters": ["test-cluster"]})
     );
-    assert_eq!(nodes[2].topology_version(), -1, "it got no topology");
+    assert_eq!(nodes[2].topology_version().await, -1, "it got no topology");
 }
 
 #[tokio::test]
 async fn a_node_that_missed_a_change_is_named_and_hears_of_it_by_sync() {
+    needs_kvrocks!();
     let home = TempDir::new().unwrap();
     let (_member, client) = with_namespace(&home).await;
-    let net = Kvrocks::network();
-    let nodes = start(&net, 3).await;
+    let mut nodes = RedisServer::start_many(3, &kvrocks()).await;
     let addr = addrs(&nodes);
     let create = json!({"name": "test-cluster", "nodes": addr[..2], "replicas": 1});
     ok(&client, "POST", CLUSTERS, create, 201).await;
@@ -496,15 +507,15 @@ async fn a_node_that_missed_a_change_is_named_and_hears_of_it_by_sync() {
     let reply = ok(&client, "POST", &format!("{CLUSTER}/shards"), shard, 201).await;
     assert_eq!(reply["pushed"]["failed"][0]["addr"], addr[1]);
     nodes[1].restart().await;
-    assert_eq!(nodes[1].topology_version(), 1);
+    assert_eq!(nodes[1].topology_version().await, 1);
 
     let sync = format!("{CLUSTER}/sync");
     let reply = ok(&client, "POST", &sync, Value::Null, 200).await;
     assert_eq!(reply["pushed"]["failed"], json!([]), "{reply}");
-    assert_eq!(nodes[1].topology_version(), 2);
+    assert_eq!(nodes[1].topology_version().await, 2);
 
     // A node that somebody else gave a higher version refuses, unless it is forced.
-    let id = nodes[0].node_id();
+    let id = nodes[0].id().await;
     let line = format!("{id} 127.0.0.1 {} master - 0-16383", nodes[0].port());
     nodes[0]
         .client()
@@ -523,21 +534,16 @@ async fn a_node_that_missed_a_change_is_named_and_hears_of_it_by_sync() {
         200,
     )
     .await;
-    assert_eq!(nodes[0].topology_version(), 2);
+    assert_eq!(nodes[0].topology_version().await, 2);
 }
 
 #[tokio::test]
 async fn passwords_are_shown_when_asked_for_and_sealed_on_disk() {
     const PASSWORD: &str = "correct-horse-battery";
+    needs_kvrocks!();
     let home = TempDir::new().unwrap();
     let (member, client) = with_namespace(&home).await;
-    let net = Kvrocks::network();
-    let node = net
-        .start_with(KvrocksOptions {
-            password: PASSWORD.into(),
-            ..KvrocksOptions::default()
-        })
-        .await;
+    let node = RedisServer::start(kvrocks().with_password(PASSWORD)).await;
     let create = |password: &str| json!({"name": "test-cluster", "nodes": [node.addr()], "password": password});
     for wrong in ["", "wrong"] {
         let reply = client.post(CLUSTERS, &create(wrong)).await;
@@ -549,7 +555,7 @@ async fn passwords_are_shown_when_asked_for_and_sealed_on_disk() {
         );
     }
     ok(&client, "POST", CLUSTERS, create(PASSWORD), 201).await;
-    assert_eq!(node.topology_version(), 1);
+    assert_eq!(node.topology_version().await, 1);
 
     let hidden = get(&client, CLUSTER).await;
     let shown = get(&client, &format!("{CLUSTER}?secrets=true")).await;

@@ -1,224 +1,295 @@
-//! Nodes with writes that their shard does not have: they are found, whatever happened meanwhile, and
-//! trusted again once they are repaired. The nodes do not compare histories, which is the default of
-//! Kvrocks.
+//! Kvrocks nodes with writes that their shard does not have: they are found, whatever happened meanwhile, and
+//! trusted again once they are repaired. Unless a story says so, the nodes do not compare histories, which is
+//! the default of Kvrocks.
 
-use portolan_tests::{KvrocksNode, eventually};
+use portolan_tests::{RedisServer, eventually, needs_kvrocks};
 use serde_json::{Value, json};
 
-use crate::stage::{CLUSTER, Stage};
+use crate::stage::{CLUSTER, RealStage, kvrocks, put};
 
 /// How many writes are lost in each story.
 const LOST: usize = 30;
 
-impl Stage {
-    /// What the store says of a node.
-    async fn known(&self, node: &KvrocksNode) -> Result<Value, String> {
-        let shards = self.shards().await;
-        let mut nodes = shards.iter().flat_map(|s| s["nodes"].as_array().unwrap());
-        let found = nodes.find(|known| known["addr"] == node.addr());
-        found.cloned().ok_or_else(|| format!("{shards:?}"))
+impl RealStage {
+    /// Whether the store says that the node at this index has writes of its own.
+    async fn is_astray(&self, node: usize) -> bool {
+        let flag = &self.shards().await[0]["nodes"][node]["needs_resync"];
+        flag.as_bool().unwrap()
     }
 
-    async fn needs_resync(&self, node: &KvrocksNode, needs: bool) {
-        let what = format!("needs_resync of {} is {needs}", node.addr());
-        eventually(&what, async || {
-            let known = self.known(node).await?;
-            match known["needs_resync"] == needs {
-                true => Ok(()),
-                false => Err(format!("{known}; {:?}", self.events().await)),
-            }
-        })
-        .await;
-    }
-
-    /// Waits until another node than `old` is the master, and knows it.
-    async fn successor_of(&self, old: &KvrocksNode) -> &KvrocksNode {
-        eventually("there is another master", async || {
-            let master = self.master(0).await?;
-            let mut nodes = self.nodes.iter();
-            let node = nodes.find(|node| node.addr() == master && master != old.addr());
-            node.filter(|node| node.follows().is_none())
-                .ok_or_else(|| format!("{master} is"))
+    /// Waits for an event of a kind that names a node, and returns its text.
+    async fn told_of(&self, node: usize, kind: &str) -> String {
+        let addr = self.nodes[node].addr();
+        eventually(&format!("an event {kind} names {addr}"), async || {
+            let events = self.events().await?;
+            let of_kind = events.iter().filter(|event| event["kind"] == kind);
+            let mut texts = of_kind.filter_map(|event| event["text"].as_str());
+            let found = texts.find(|text| text.contains(&addr));
+            found.map(str::to_owned).ok_or(format!("{events:?}"))
         })
         .await
     }
 
-    /// Waits until a node follows another one, and has as much.
-    async fn follows(&self, node: &KvrocksNode, master: &KvrocksNode) {
-        eventually("it follows its master", async || {
-            match (node.follows(), node.sequence()) {
-                (Some(port), at) if port == master.port() && at >= master.sequence() => Ok(()),
-                other => Err(format!("{other:?}")),
+    /// Waits until a node is trusted again; it must then hold what its master holds.
+    async fn is_repaired(&self, node: usize, master: usize) {
+        eventually("it needs no resync", async || {
+            match self.is_astray(node).await {
+                true => Err(format!("{:?}", self.events().await)),
+                false => Ok(()),
             }
         })
         .await;
+        let (node, master) = (&self.nodes[node], &self.nodes[master]);
+        node.caught_up_with(master).await;
+        let wanted = master.contents().await.unwrap();
+        assert_eq!(node.contents().await.unwrap(), wanted);
     }
 
-    /// Waits until a probe has seen that all replicas are up to date: from then on each can take over.
-    async fn settled(&self) {
+    /// Kills the master, and returns the index of the node that takes over.
+    async fn successor_of(&mut self, old: usize) -> usize {
+        self.nodes[old].kill();
+        let new = eventually("there is another master", async || {
+            let master = self.master(0).await?;
+            let index = self.nodes.iter().position(|node| node.addr() == master);
+            match index.filter(|index| *index != old) {
+                Some(new) => Ok(new),
+                None => Err(format!("{:?}", self.events().await)),
+            }
+        })
+        .await;
+        self.master_becomes(0, &self.nodes[new]).await;
+        new
+    }
+
+    /// The first master gets writes that all have, then writes that these replicas do not get.
+    async fn runs_ahead_of(&self, replicas: &[usize]) {
+        let master = &self.nodes[0];
+        write(master, "kept", 10).await;
+        for replica in &self.nodes[1..] {
+            replica.caught_up_with(master).await;
+        }
+        self.probed().await;
+        for replica in replicas {
+            self.nodes[*replica].cut_from(master);
+        }
+        write(master, "lost", LOST).await;
+    }
+
+    /// The master of a pair dies with writes that its replica never got. The replica takes over and gets
+    /// `others` writes.
+    async fn dies_ahead(&mut self, others: usize) {
+        self.runs_ahead_of(&[1]).await;
+        self.successor_of(0).await;
+        self.nodes[1].reconnect_to(&self.nodes[0]);
+        write(&self.nodes[1], "new", others).await;
+    }
+
+    async fn change_settings(&self, settings: Value) {
+        let path = format!("{CLUSTER}/settings");
+        let reply = self.client().put(&path, &settings).await;
+        assert_eq!(reply.status, 200, "{}", reply.complaint());
+    }
+
+    /// The leader stops probing, so it repairs nothing. Then the old master of a pair returns, and an operator
+    /// sends the topology to both nodes.
+    async fn returns_unwatched(&mut self) {
+        self.change_settings(json!({"probe_interval_ms": 600_000}))
+            .await;
+        // Nothing shows that the last probe is over.
         tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+        self.nodes[0].restart().await;
+        let path = format!("{CLUSTER}/sync");
+        let reply = self.client().post(&path, &Value::Null).await;
+        assert_eq!(reply.status, 200, "{}", reply.complaint());
     }
 }
 
-async fn write(node: &KvrocksNode, prefix: &str, count: usize) {
-    let mut client = node.client().await;
+async fn write(node: &RedisServer, prefix: &str, count: usize) {
     for n in 0..count {
-        let key = format!("{prefix}-{n}");
-        assert_eq!(client.call(&["SET", &key, prefix]).await.text(), "OK");
+        put(node, &format!("{prefix}-{n}"), prefix).await;
     }
 }
 
 #[tokio::test]
 async fn a_master_that_missed_two_failovers_is_found() {
-    let stage = Stage::with(1, 3, false).await;
-    let first = &stage.nodes[0];
-    write(first, "kept", 10).await;
-    stage.settled().await;
+    needs_kvrocks!();
+    let mut stage = RealStage::in_network(&kvrocks(), 3).await;
+    stage.runs_ahead_of(&[1, 2]).await;
+    let second = stage.successor_of(0).await;
+    let third = 3 - second;
     for replica in &stage.nodes[1..] {
-        stage.net.hold_replication(replica);
-    }
-    write(first, "lost", LOST).await;
-    first.kill();
-    let second = stage.successor_of(first).await;
-    for replica in &stage.nodes[1..] {
-        stage.net.release_replication(replica);
+        replica.reconnect_to(&stage.nodes[0]);
     }
     // More writes than the first one ever had, so that sequence numbers no longer show the difference.
-    write(second, "second", 3 * LOST).await;
-    let third = stage.nodes[1..].iter().find(|n| n.addr() != second.addr());
-    let third = third.unwrap();
-    stage.follows(third, second).await;
-    stage.settled().await;
-    second.kill();
-    assert_eq!(stage.successor_of(second).await.addr(), third.addr());
+    write(&stage.nodes[second], "second", 3 * LOST).await;
+    stage.nodes[third]
+        .caught_up_with(&stage.nodes[second])
+        .await;
+    stage.probed().await;
+    assert_eq!(stage.successor_of(second).await, third);
 
-    first.restart().await;
-    stage.needs_resync(first, true).await;
-    let event = stage.event("needs-resync").await;
-    let text = event["text"].as_str().unwrap();
+    stage.nodes[0].restart().await;
+    let text = stage.told_of(0, "needs-resync").await;
     assert!(text.contains(&format!("up to {LOST} writes")), "{text}");
     // The second one lost nothing.
-    second.restart().await;
-    stage.follows(second, third).await;
-    assert_eq!(stage.known(second).await.unwrap()["needs_resync"], false);
+    stage.nodes[second].restart().await;
+    stage.nodes[second]
+        .caught_up_with(&stage.nodes[third])
+        .await;
+    assert!(!stage.is_astray(second).await);
+    assert_eq!(stage.count_events("needs-resync").await, 1);
+    stage.is_repaired(0, third).await;
 }
 
 #[tokio::test]
 async fn a_replica_that_was_ahead_of_the_one_that_took_over_is_found() {
-    let stage = Stage::with(1, 3, false).await;
-    let [master, ahead, behind] = &stage.nodes[..] else {
-        panic!("three nodes")
-    };
-    write(master, "kept", 10).await;
-    stage.settled().await;
-    stage.net.hold_replication(behind);
-    write(master, "lost", LOST).await;
-    stage.follows(ahead, master).await;
-    ahead.set_hung(true);
-    master.kill();
-    assert_eq!(stage.successor_of(master).await.addr(), behind.addr());
-    stage.net.release_replication(behind);
-    write(behind, "new", 2 * LOST).await;
-    ahead.set_hung(false);
-    stage.needs_resync(ahead, true).await;
+    needs_kvrocks!();
+    let (ahead, behind) = (1, 2);
+    let mut stage = RealStage::in_network(&kvrocks(), 3).await;
+    stage.runs_ahead_of(&[behind]).await;
+    stage.nodes[ahead].caught_up_with(&stage.nodes[0]).await;
+    stage.nodes[ahead].pause();
+    assert_eq!(stage.successor_of(0).await, behind);
+    write(&stage.nodes[behind], "new", 2 * LOST).await;
+    stage.nodes[ahead].resume();
+    stage.told_of(ahead, "needs-resync").await;
+    stage.is_repaired(ahead, behind).await;
 }
 
 #[tokio::test]
 async fn no_push_is_faster_than_the_look_at_who_comes_back() {
-    let stage = Stage::with(1, 2, false).await;
-    let (old, new) = dies_ahead(&stage, 2 * LOST).await;
-    // The leader does not probe for a long time, and an operator changes the topology of all nodes.
-    let client = stage.client();
-    let rare = json!({"probe_interval_ms": 600_000});
-    let reply = client.put(&format!("{CLUSTER}/settings"), &rare).await;
-    assert_eq!(reply.status, 200, "{}", reply.complaint());
-    stage.settled().await;
-    old.restart().await;
-    let reply = client.post(&format!("{CLUSTER}/sync"), &Value::Null).await;
-    assert_eq!(reply.status, 200, "{}", reply.complaint());
-    assert_eq!(old.follows(), Some(new.port()));
-    assert_eq!(stage.known(old).await.unwrap()["needs_resync"], true);
+    needs_kvrocks!();
+    let mut stage = RealStage::in_network(&kvrocks(), 2).await;
+    stage.dies_ahead(2 * LOST).await;
+    stage.returns_unwatched().await;
+    assert_eq!(stage.nodes[0].follows().await, Some(stage.nodes[1].addr()));
+    assert!(stage.is_astray(0).await);
 }
 
-/// A master dies with writes that its replica never got. The replica takes over and gets `others` writes.
-/// Returns the old master and the new one.
-async fn dies_ahead(stage: &Stage, others: usize) -> (&KvrocksNode, &KvrocksNode) {
+#[tokio::test]
+async fn a_former_master_that_keeps_writes_of_its_own_is_no_master_again() {
+    needs_kvrocks!();
+    let mut stage = RealStage::in_network(&kvrocks(), 2).await;
+    stage.dies_ahead(LOST).await;
+    stage.returns_unwatched().await;
+    let text = stage.told_of(0, "needs-resync").await;
+    assert!(text.contains("would keep them"), "{text}");
     let (old, new) = (&stage.nodes[0], &stage.nodes[1]);
-    write(old, "kept", 10).await;
-    stage.settled().await;
-    stage.net.hold_replication(new);
-    write(old, "lost", LOST).await;
-    old.kill();
-    stage.successor_of(old).await;
-    stage.net.release_replication(new);
-    write(new, "new", others).await;
-    (old, new)
+    old.caught_up_with(new).await;
+    assert_eq!(
+        old.value("lost-0").await,
+        Ok(Some("lost".into())),
+        "the trap"
+    );
+    assert!(stage.is_astray(0).await);
+
+    let path = format!("{CLUSTER}/shards/0/failover");
+    let wanted = json!({"preferred_node_id": old.id().await});
+    let reply = stage.client().post(&path, &wanted).await;
+    assert_eq!(reply.status, 400, "{}", reply.complaint());
+    let body = reply.body;
+    assert!(body.contains("resynchronised first"), "{body}");
+    stage.nodes[1].kill();
+    stage.change_settings(json!({})).await;
+    stage.event("failover-refused").await;
+    assert_eq!(stage.master(0).await.unwrap(), stage.nodes[1].addr());
 }
 
-/// A master comes back with writes of its own, while its successor has just as many others.
-async fn strayed(stage: &Stage) {
-    let (old, new) = dies_ahead(stage, LOST).await;
-    old.restart().await;
-    stage.needs_resync(old, true).await;
-    stage.follows(old, new).await;
+#[tokio::test]
+async fn a_former_master_with_writes_of_its_own_drops_them_where_it_compares_histories() {
+    needs_kvrocks!();
+    let mut stage = RealStage::in_network(&kvrocks().with("use-rsid-psync", "yes"), 2).await;
+    stage.dies_ahead(LOST).await;
+    stage.nodes[0].restart().await;
+    let text = stage.told_of(0, "needs-resync").await;
+    // Each start adds one write.
+    let dropped = format!(
+        "up to {} writes that its shard does not have: it drops them",
+        LOST + 1
+    );
+    assert!(text.contains(&dropped), "{text}");
+    assert!(!stage.is_astray(0).await);
+    let (old, new) = (&stage.nodes[0], &stage.nodes[1]);
+    eventually("it has what its successor has", async || {
+        match old.contents().await? {
+            contents if contents == new.contents().await? => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    })
+    .await;
+    assert_eq!(old.follows().await, Some(new.addr()));
+}
+
+/// The old master of a pair is repaired, and takes over when its successor dies.
+async fn counts_again(mut stage: RealStage) {
+    stage.told_of(0, "needs-resync").await;
+    stage.told_of(0, "resynced").await;
+    stage.is_repaired(0, 1).await;
+    stage.probed().await;
+    assert_eq!(stage.successor_of(1).await, 0);
+}
+
+#[tokio::test]
+async fn who_would_keep_its_writes_is_made_a_full_copy_and_takes_over() {
+    needs_kvrocks!();
+    let mut stage = RealStage::in_network(&kvrocks(), 2).await;
+    stage.dies_ahead(LOST).await;
+    stage.nodes[0].restart().await;
+    let loss = stage.event("writes-lost").await;
+    let counted = format!("shard 0 has lost up to {LOST} writes");
+    assert!(
+        loss["text"].as_str().unwrap().starts_with(&counted),
+        "{loss}"
+    );
+    counts_again(stage).await;
 }
 
 #[tokio::test]
 async fn who_was_emptied_counts_again_and_takes_over() {
-    let stage = Stage::with(1, 2, false).await;
-    strayed(&stage).await;
-    let (old, new) = (&stage.nodes[0], &stage.nodes[1]);
-    // Do what the event advises.
-    old.wipe(false);
-    old.restart().await;
-    stage.needs_resync(old, false).await;
-    stage.event("resynced").await;
-    stage.follows(old, new).await;
-    assert_eq!(old.keys(), new.keys());
-    stage.settled().await;
-    new.kill();
-    assert_eq!(stage.successor_of(new).await.addr(), old.addr());
+    needs_kvrocks!();
+    let mut stage = RealStage::in_network(&kvrocks(), 2).await;
+    stage.dies_ahead(LOST).await;
+    stage.returns_unwatched().await;
+    assert!(stage.is_astray(0).await);
+    stage.nodes[0].wipe();
+    stage.nodes[0].restart().await;
+    stage.change_settings(json!({})).await;
+    counts_again(stage).await;
 }
 
 #[tokio::test]
 async fn who_has_copied_everything_by_itself_counts_again() {
-    let stage = Stage::with(1, 2, false).await;
+    needs_kvrocks!();
+    let mut stage = RealStage::in_network(&kvrocks(), 2).await;
     // Its successor is idle: the position of the old one is out of range there.
-    let (old, new) = dies_ahead(&stage, 0).await;
-    old.restart().await;
-    stage.event("needs-resync").await;
-    stage.event("resynced").await;
-    stage.needs_resync(old, false).await;
-    assert_eq!(old.keys(), new.keys());
-    stage.settled().await;
-    new.kill();
-    assert_eq!(stage.successor_of(new).await.addr(), old.addr());
+    stage.dies_ahead(0).await;
+    stage.nodes[0].restart().await;
+    counts_again(stage).await;
 }
 
 #[tokio::test]
 async fn a_replica_that_is_too_far_behind_takes_over_only_when_it_is_told_to() {
-    let stage = Stage::with(1, 2, false).await;
-    let (old, new) = (&stage.nodes[0], &stage.nodes[1]);
-    let client = stage.client();
-    let bound = json!({"failover_max_lag": LOST - 1});
-    let reply = client.put(&format!("{CLUSTER}/settings"), &bound).await;
-    assert_eq!(reply.status, 200, "{}", reply.complaint());
-    write(old, "kept", 10).await;
-    stage.settled().await;
-    stage.net.hold_replication(new);
-    write(old, "lost", LOST).await;
+    needs_kvrocks!();
+    let mut stage = RealStage::in_network(&kvrocks(), 2).await;
+    stage
+        .change_settings(json!({"failover_max_lag": LOST - 1}))
+        .await;
+    stage.runs_ahead_of(&[1]).await;
     // Wait until a probe has seen the last write, and the store has it too.
     tokio::time::sleep(std::time::Duration::from_secs(12)).await;
-    old.kill();
-    let event = stage.event("failover-refused").await;
-    let text = event["text"].as_str().unwrap();
-    assert!(text.contains(&format!("{LOST} writes behind")), "{text}");
-    assert_eq!(stage.master(0).await.unwrap(), old.addr());
+    stage.nodes[0].kill();
+    let behind = format!("{LOST} writes behind");
+    eventually("the failover is refused for the lag", async || {
+        let event = stage.event("failover-refused").await.to_string();
+        event.contains(&behind).then_some(()).ok_or(event)
+    })
+    .await;
+    assert_eq!(stage.master(0).await.unwrap(), stage.nodes[0].addr());
 
     let path = format!("{CLUSTER}/shards/0/failover");
-    let reply = client.post(&path, &json!({"force": true})).await;
+    let reply = stage.client().post(&path, &json!({"force": true})).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
-    assert_eq!(stage.master(0).await.unwrap(), new.addr());
+    assert_eq!(stage.master(0).await.unwrap(), stage.nodes[1].addr());
     let event = stage.event("failover").await;
     let text = event["text"].as_str().unwrap();
     let given_up = format!("{LOST} writes at least are given up");

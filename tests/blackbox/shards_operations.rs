@@ -1,17 +1,20 @@
 //! What operators do to a cluster besides moving slots: settings, nodes with a new address, changes that
 //! were made at the nodes, and watching events.
 
-use portolan_tests::{Flavour, PATIENCE, RedisOptions, RedisServer, Resp, eventually};
+use portolan_tests::{
+    Flavour, PATIENCE, RedisOptions, RedisServer, Resp, eventually, needs_kvrocks,
+};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::stage::{CLUSTER, RealStage, Stage};
+use crate::stage::{CLUSTER, RealStage};
 
 #[tokio::test]
 async fn a_cluster_has_settings_of_its_own() {
-    let stage = Stage::new(1, 2).await;
+    needs_kvrocks!();
+    let mut stage = RealStage::kvrocks(1, 2).await;
     let client = stage.client();
     let path = format!("{CLUSTER}/settings");
     let settings = client.get(&path).await.json()["data"].clone();
@@ -105,20 +108,20 @@ async fn a_node_that_has_moved_is_found_at_its_new_address_and_no_other_node_is(
 
 #[tokio::test]
 async fn what_the_nodes_know_better_is_adopted_or_overwritten_as_the_operator_says() {
-    let stage = Stage::new(1, 2).await;
+    needs_kvrocks!();
+    let stage = RealStage::kvrocks(1, 2).await;
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);
-    let lines = |first: &str, second: &str| {
-        let line = |node: &portolan_tests::KvrocksNode, role: &str| {
-            format!("{} 127.0.0.1 {} {role}", node.node_id(), node.port())
-        };
-        format!("{}\n{}", line(master, first), line(replica, second))
-    };
+    let (master_id, replica_id) = (master.id().await, replica.id().await);
     // Somebody swaps the two by hand, at a higher version.
-    let swapped = lines(&format!("slave {}", replica.node_id()), "master - 0-16383");
+    let swapped = format!(
+        "{master_id} 127.0.0.1 {} slave {replica_id}\n{replica_id} 127.0.0.1 {} master - 0-16383",
+        master.port(),
+        replica.port()
+    );
     let tell = async |version: &str| {
         for node in [master, replica] {
             let words = ["CLUSTERX", "SETNODES", &swapped, version];
-            assert_eq!(node.client().await.call(&words).await, Resp::ok());
+            assert_eq!(node.call(&words).await, Resp::ok());
         }
     };
     tell("7").await;
@@ -136,9 +139,10 @@ async fn what_the_nodes_know_better_is_adopted_or_overwritten_as_the_operator_sa
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     assert_eq!(reply.json()["pushed"]["version"], 7);
     assert_eq!(stage.master(0).await.unwrap(), replica.addr());
-    assert_eq!(master.follows(), Some(replica.port()));
+    assert_eq!(master.follows().await, Some(replica.addr()));
 
     // Swapped back in the store by a failover, and by hand once more: overwritten this time.
+    master.caught_up_with(replica).await;
     let path = format!("{CLUSTER}/shards/0/failover");
     let reply = client.post(&path, &json!({})).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
@@ -147,8 +151,8 @@ async fn what_the_nodes_know_better_is_adopted_or_overwritten_as_the_operator_sa
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     assert_eq!(reply.json()["pushed"]["failed"], json!([]));
     assert_eq!(stage.master(0).await.unwrap(), master.addr());
-    assert_eq!(replica.follows(), Some(master.port()));
-    assert_eq!(replica.topology_version(), 8);
+    assert_eq!(replica.follows().await, Some(master.addr()));
+    assert_eq!(replica.topology_version().await, 8);
 }
 
 #[tokio::test]
@@ -205,22 +209,23 @@ async fn a_password_that_the_nodes_have_changed_is_taken_over() {
 
 #[tokio::test]
 async fn a_node_that_is_taken_out_while_it_is_down_is_told_when_it_comes_back() {
-    let stage = Stage::new(1, 2).await;
-    let replica = &stage.nodes[1];
-    replica.kill();
+    needs_kvrocks!();
+    let mut stage = RealStage::kvrocks(1, 2).await;
+    let (addr, id) = (stage.nodes[1].addr(), stage.nodes[1].id().await);
+    stage.nodes[1].kill();
     stage.event("node-down").await;
     let client = stage.client();
-    let path = format!("{CLUSTER}/shards/0/nodes/{}", replica.node_id());
+    let path = format!("{CLUSTER}/shards/0/nodes/{id}");
     let reply = client.send_json("DELETE", &path, &Value::Null).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     let failed = reply.json()["pushed"]["failed"].clone();
-    assert_eq!(failed[0]["addr"], replica.addr(), "{failed}");
+    assert_eq!(failed[0]["addr"], addr, "{failed}");
 
-    replica.restart().await;
+    stage.nodes[1].restart().await;
+    let replica = &stage.nodes[1];
     eventually("it follows nobody and is in no cluster", async || {
-        let version = replica.client().await.call(&["CLUSTERX", "VERSION"]).await;
-        match (replica.follows(), version.text().as_str()) {
-            (None, "-1") => Ok(()),
+        match (replica.follows().await, replica.topology_version().await) {
+            (None, -1) => Ok(()),
             other => Err(format!("{other:?}")),
         }
     })
@@ -229,14 +234,7 @@ async fn a_node_that_is_taken_out_while_it_is_down_is_told_when_it_comes_back() 
     let nodes = format!("{CLUSTER}/shards/0/nodes");
     let reply = client.post(&nodes, &json!({"addr": replica.addr()})).await;
     assert_eq!(reply.status, 201, "{}", reply.complaint());
-    let master = stage.nodes[0].port();
-    eventually("it follows the master again", async || {
-        match replica.follows() {
-            Some(port) if port == master => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
-    })
-    .await;
+    replica.caught_up_with(&stage.nodes[0]).await;
 }
 
 /// A client that watches a cluster's events.
@@ -278,7 +276,8 @@ impl Watcher {
 
 #[tokio::test]
 async fn events_can_be_watched_as_they_happen() {
-    let mut stage = Stage::new(1, 2).await;
+    needs_kvrocks!();
+    let mut stage = RealStage::real(Flavour::Kvrocks, 1, 2).await;
     let leader = stage.group.leader().await;
     let follower = (leader + 1) % 3;
     let address = stage.group.members[follower].address();

@@ -1,12 +1,12 @@
 //! Policies propose moves and the daemon decides: plans are made, looked at, applied and refused, and a
 //! cluster can make them itself.
 
-use portolan_tests::{Flavour, RedisOptions, RedisServer, eventually};
+use portolan_tests::{Flavour, RedisOptions, RedisServer, eventually, needs_kvrocks};
 use serde_json::{Value, json};
 
-use crate::stage::{CLUSTER, RealStage, Stage};
+use crate::stage::{CLUSTER, RealStage};
 
-impl<N, W> Stage<N, W> {
+impl RealStage {
     async fn rebalance(&self, body: Value) -> Value {
         let path = format!("{CLUSTER}/rebalance");
         let reply = self.client().post(&path, &body).await;
@@ -128,7 +128,8 @@ async fn a_shard_that_was_added_gets_its_share_and_one_that_is_drained_can_go() 
 
 #[tokio::test]
 async fn a_cluster_balances_itself_where_it_is_told_to() {
-    let stage = Stage::new(2, 1).await;
+    needs_kvrocks!();
+    let stage = RealStage::kvrocks(2, 1).await;
     let client = stage.client();
     let path = format!("{CLUSTER}/automatic");
     let get = async || stage.client().get(&path).await.json()["data"]["automatic"].clone();
@@ -166,7 +167,8 @@ async fn a_cluster_balances_itself_where_it_is_told_to() {
 
 #[tokio::test]
 async fn what_cannot_be_planned_is_refused_with_a_sentence() {
-    let stage = Stage::new(2, 1).await;
+    needs_kvrocks!();
+    let mut stage = RealStage::kvrocks(2, 1).await;
     let client = stage.client();
     let path = format!("{CLUSTER}/rebalance");
     let cases = [

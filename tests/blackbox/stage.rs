@@ -1,16 +1,16 @@
-//! What the stories about clusters start with: three members, and a cluster of nodes.
+//! What the stories about clusters start with: members, and a cluster of nodes.
 
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 
 pub(crate) use portolan_tests::CLUSTER;
 use portolan_tests::{
-    Flavour, Kvrocks, KvrocksNode, KvrocksOptions, KvrocksVersion, ManagedCluster, RedisOptions,
-    RedisServer, Setup, built_plugins,
+    ClusterClient, Flavour, Kvrocks, KvrocksNode, KvrocksOptions, ManagedCluster, Network,
+    RedisOptions, RedisServer, Resp, Setup, built_plugins, eventually, hash_slot,
 };
 
-/// Three members, and the cluster `c` in the namespace `ns`. By default its nodes are stand-ins for Kvrocks
-/// in a network.
-pub(crate) struct Stage<N = KvrocksNode, W = Kvrocks> {
+/// A [`ManagedCluster`] with its nodes.
+pub(crate) struct Stage<N, W> {
     cluster: ManagedCluster,
     pub(crate) net: W,
     pub(crate) nodes: Vec<N>,
@@ -19,27 +19,15 @@ pub(crate) struct Stage<N = KvrocksNode, W = Kvrocks> {
 /// A stage with real servers.
 pub(crate) type RealStage = Stage<RedisServer, ()>;
 
-impl Stage {
-    /// Shards of this many nodes each, which compare histories before they follow a master.
-    pub(crate) async fn new(shards: usize, per_shard: usize) -> Self {
-        Self::with(shards, per_shard, true).await
-    }
+/// A stage with stand-ins for Kvrocks, for what the real server cannot be made to do.
+pub(crate) type StandInStage = Stage<KvrocksNode, Kvrocks>;
 
-    /// The same; `rsid_psync` says whether they compare histories.
-    pub(crate) async fn with(shards: usize, per_shard: usize, rsid_psync: bool) -> Self {
-        let options = KvrocksOptions {
-            rsid_psync,
-            version: KvrocksVersion::CAN_PAUSE,
-            ..KvrocksOptions::default()
-        };
-        Self::configured(shards, per_shard, &options).await
-    }
-
-    /// The same, of nodes that are configured like this.
-    pub(crate) async fn configured(
+impl StandInStage {
+    /// One member, and shards of this many nodes each.
+    pub(crate) async fn stand_ins(
+        options: &KvrocksOptions,
         shards: usize,
         per_shard: usize,
-        options: &KvrocksOptions,
     ) -> Self {
         let net = Kvrocks::network();
         let mut nodes = vec![];
@@ -47,7 +35,7 @@ impl Stage {
             nodes.push(net.start_with(options.clone()).await);
         }
         let addrs: Vec<String> = nodes.iter().map(KvrocksNode::addr).collect();
-        let cluster = ManagedCluster::create_at(with_plugins(), &addrs, None, per_shard).await;
+        let cluster = ManagedCluster::create_at(alone(), &addrs, None, per_shard).await;
         Self {
             cluster,
             net,
@@ -57,7 +45,24 @@ impl Stage {
 }
 
 impl RealStage {
-    /// Shards of this many nodes each.
+    /// One member with the plugins, and shards of this many Kvrocks servers each.
+    pub(crate) async fn kvrocks(shards: usize, per_shard: usize) -> Self {
+        let nodes = RedisServer::start_many(shards * per_shard, &kvrocks()).await;
+        let setup = Setup {
+            plugins: Some(built_plugins()),
+            ..alone()
+        };
+        Self::of(setup, nodes, per_shard).await
+    }
+
+    /// One member, and one shard whose servers can be cut from one another.
+    pub(crate) async fn in_network(options: &RedisOptions, nodes: u8) -> Self {
+        let network = Arc::new(Network::new(nodes));
+        let servers = RedisServer::start_on(&network, 0..nodes, options).await;
+        Self::of(alone(), servers, nodes.into()).await
+    }
+
+    /// Three members with the plugins, and shards of this many nodes each.
     pub(crate) async fn real(flavour: Flavour, shards: usize, per_shard: usize) -> Self {
         let options = RedisOptions::new(flavour);
         let nodes = RedisServer::start_many(shards * per_shard, &options).await;
@@ -84,12 +89,75 @@ impl RealStage {
         self.nodes.iter().map(RedisServer::addr).collect()
     }
 
+    /// Waits until a node is the master of a shard, in the store and by its own account.
+    pub(crate) async fn master_becomes(&self, shard: usize, node: &RedisServer) {
+        eventually(&format!("{} is the master", node.addr()), async || {
+            match (self.master(shard).await?, node.follows().await) {
+                (master, None) if master == node.addr() => Ok(()),
+                other => Err(format!("{other:?}; {:?}", self.events().await)),
+            }
+        })
+        .await;
+    }
+
     /// The server at an address.
     pub(crate) fn server(&mut self, addr: &str) -> &mut RedisServer {
         let mut nodes = self.nodes.iter_mut();
         let found = nodes.find(|node| node.addr() == addr);
         found.unwrap_or_else(|| panic!("no server at {addr}"))
     }
+}
+
+/// Kvrocks with its default settings.
+pub(crate) fn kvrocks() -> RedisOptions {
+    RedisOptions::new(Flavour::Kvrocks)
+}
+
+/// A key of this slot.
+pub(crate) fn key_in(slot: u16) -> String {
+    let mut keys = (0..).map(|n| format!("key-{n}"));
+    keys.find(|key| hash_slot(key) == slot).unwrap()
+}
+
+/// Writes at one node, which must acknowledge it.
+pub(crate) async fn put(node: &RedisServer, key: &str, value: &str) {
+    let reply = node.call(&["SET", key, value]).await;
+    assert_eq!(reply, Resp::ok(), "SET {key} at {}", node.addr());
+}
+
+/// Waits until a node acknowledges a write.
+pub(crate) async fn takes_write(node: &RedisServer, key: &str, value: &str) {
+    eventually(&format!("{} takes {key}", node.addr()), async || match node
+        .call(&["SET", key, value])
+        .await
+    {
+        Resp::Simple(_) => Ok(()),
+        other => Err(other.text()),
+    })
+    .await;
+}
+
+/// Makes a migration of `slot` from a Kvrocks node last for minutes: the slot gets many keys, and the node
+/// sends one a second.
+pub(crate) async fn hold_migration(source: &RedisServer, slot: u16) {
+    let tag = key_in(slot);
+    let ballast = (0..300).map(|n| (format!("{{{tag}}}{n}"), "ballast".to_owned()));
+    let mut client = ClusterClient::new(&[source.addr()], None);
+    client.pipeline_set(ballast).await.unwrap();
+    config_set(source, "migrate-type", "redis-command").await;
+    config_set(source, "migrate-pipeline-size", "1").await;
+    config_set(source, "migrate-speed", "1").await;
+}
+
+/// Lets the migrations of a Kvrocks node go at its default speed again.
+pub(crate) async fn release_migration(source: &RedisServer) {
+    config_set(source, "migrate-speed", "4096").await;
+}
+
+/// Changes a setting of a running node.
+pub(crate) async fn config_set(node: &RedisServer, name: &str, value: &str) {
+    let reply = node.call(&["CONFIG", "SET", name, value]).await;
+    assert_eq!(reply, Resp::ok(), "{name} at {}", node.addr());
 }
 
 /// A group of one member, without plugins.

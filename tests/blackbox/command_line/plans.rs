@@ -1,9 +1,9 @@
 //! Plans, and the state of shards, from the command line.
 
-use portolan_tests::eventually;
+use portolan_tests::{eventually, needs_kvrocks};
 use serde_json::{Value, json};
 
-use crate::stage::Stage;
+use crate::stage::RealStage;
 
 /// The cells of the row that begins with this.
 fn row<'a>(table: &'a str, first: &str) -> Vec<&'a str> {
@@ -14,7 +14,8 @@ fn row<'a>(table: &'a str, first: &str) -> Vec<&'a str> {
 
 #[tokio::test]
 async fn a_plan_is_made_looked_at_applied_and_explained() {
-    let stage = Stage::new(2, 1).await;
+    needs_kvrocks!();
+    let stage = RealStage::kvrocks(2, 1).await;
     let moved = stage.portolan("migrate ns/c 0-4095 --to 1 --wait").await;
     moved.done();
     let listed = stage.portolan("migrate list ns/c").await.done();
@@ -69,7 +70,8 @@ async fn a_plan_is_made_looked_at_applied_and_explained() {
 
 #[tokio::test]
 async fn what_is_said_of_a_shard_is_kept_but_for_what_is_said_anew() {
-    let stage = Stage::new(2, 1).await;
+    needs_kvrocks!();
+    let stage = RealStage::kvrocks(2, 1).await;
     let set = async |flags: &str| {
         let line = format!("shard set ns/c 1 {flags}");
         let told = stage.portolan(&line).await.done();

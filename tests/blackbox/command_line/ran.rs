@@ -3,12 +3,12 @@
 use std::fs;
 use std::process::{Output, Stdio};
 
-use portolan_tests::{Cluster, KvrocksNode, KvrocksOptions};
+use portolan_tests::Cluster;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-use crate::stage::Stage;
+use crate::stage::RealStage;
 
 /// How a command ended.
 pub(super) struct Ran {
@@ -66,7 +66,7 @@ pub(super) fn command(group: &Cluster, line: &str) -> Command {
     command
 }
 
-impl<N, W> Stage<N, W> {
+impl RealStage {
     /// A command that asks a member.
     pub(super) fn command(&self, line: &str) -> Command {
         command(&self.group, line)
@@ -80,17 +80,6 @@ impl<N, W> Stage<N, W> {
     pub(super) async fn change(&self, action: &str, migration: &str) -> Ran {
         let line = format!("migrate {action} ns/c {migration}");
         self.portolan(&line).await
-    }
-}
-
-impl Stage {
-    /// A node that is in no cluster.
-    pub(super) async fn spare(&self, password: &str) -> KvrocksNode {
-        let options = KvrocksOptions {
-            password: password.into(),
-            ..KvrocksOptions::default()
-        };
-        self.net.start_with(options).await
     }
 }
 

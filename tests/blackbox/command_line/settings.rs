@@ -5,13 +5,13 @@ use std::process::Stdio;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use portolan_tests::{PATIENCE, eventually};
+use portolan_tests::{PATIENCE, RedisServer, eventually, needs_kvrocks};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::time::timeout;
 
 use super::ran::with_input;
-use crate::stage::Stage;
+use crate::stage::{RealStage, kvrocks};
 
 /// Whether a line of a table has these words.
 fn has_row(table: &str, words: &str) -> bool {
@@ -22,7 +22,8 @@ fn has_row(table: &str, words: &str) -> bool {
 
 #[tokio::test]
 async fn a_cluster_has_settings_of_its_own_beside_the_daemons() {
-    let stage = Stage::new(1, 1).await;
+    needs_kvrocks!();
+    let stage = RealStage::kvrocks(1, 1).await;
     let shows = |table: &str, rows: &[&str]| {
         for row in rows {
             assert!(has_row(table, row), "no {row:?} in\n{table}");
@@ -87,7 +88,8 @@ async fn a_cluster_has_settings_of_its_own_beside_the_daemons() {
 #[tokio::test]
 async fn a_cluster_is_told_to_balance_itself_and_to_leave_off() {
     const OFF: &str = "cluster ns/c does not balance itself\n";
-    let stage = Stage::new(2, 1).await;
+    needs_kvrocks!();
+    let stage = RealStage::kvrocks(2, 1).await;
     let automatic = async |rest: &str| {
         let line = format!("cluster automatic ns/c {rest}");
         stage.portolan(&line).await
@@ -117,8 +119,9 @@ async fn a_cluster_is_told_to_balance_itself_and_to_leave_off() {
 #[tokio::test]
 async fn a_password_is_taken_over_when_no_node_refuses_it() {
     const PASSWORD: &str = "correct horse";
-    let stage = Stage::new(1, 1).await;
-    let node = stage.spare(PASSWORD).await;
+    needs_kvrocks!();
+    let stage = RealStage::kvrocks(1, 1).await;
+    let node = RedisServer::start(kvrocks().with_password(PASSWORD)).await;
     let create = format!(
         "cluster create ns/d --nodes {} --password-stdin",
         node.addr()
@@ -140,7 +143,8 @@ async fn a_password_is_taken_over_when_no_node_refuses_it() {
 
 #[tokio::test]
 async fn events_are_followed_until_the_user_has_seen_enough() {
-    let stage = Stage::new(1, 2).await;
+    needs_kvrocks!();
+    let mut stage = RealStage::kvrocks(1, 2).await;
     let status = "cluster show ns/c --status";
     let shown = stage.portolan(status).await.done();
     assert!(shown.contains("STATUS"), "{shown}");

@@ -165,7 +165,7 @@ async fn a_replica_of_a_master_that_comes_back_empty_is_emptied() {
     let (one, two) = master_and_replica(&net).await;
     one.put("a", "1");
     holds(&two, "a", Some("1")).await;
-    one.wipe(false);
+    one.wipe();
     one.restart().await;
     assert_eq!(one.topology_version(), -1);
     holds(&two, "a", None).await;

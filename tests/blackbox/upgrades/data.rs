@@ -3,15 +3,12 @@
 use std::path::Path;
 use std::process::Command;
 
-use portolan_tests::{
-    Client, Cluster, Kvrocks, KvrocksNode, KvrocksOptions, KvrocksVersion, Setup, built_plugins,
-    eventually,
-};
+use portolan_tests::{Client, Cluster, RedisServer, Setup, built_plugins, eventually};
 use serde_json::{Value, json};
 
 use crate::backup::rotated;
 use crate::dns::in_sync;
-use crate::stage::CLUSTER;
+use crate::stage::{CLUSTER, kvrocks};
 
 /// What people and programs keep outside of the store.
 pub(super) struct Kept {
@@ -123,17 +120,8 @@ pub(super) async fn leave(archive: &Path) -> Kept {
 
 /// Makes a cluster whose nodes have a password, with a migration and a plan.
 async fn make_cluster(client: &Client) {
-    let net = Kvrocks::network();
-    let options = KvrocksOptions {
-        password: "a-password".into(),
-        version: KvrocksVersion::CAN_PAUSE,
-        ..KvrocksOptions::default()
-    };
-    let nodes = [
-        net.start_with(options.clone()).await,
-        net.start_with(options).await,
-    ];
-    let addresses = nodes.each_ref().map(KvrocksNode::addr);
+    let nodes = RedisServer::start_many(2, &kvrocks().with_password("a-password")).await;
+    let addresses: Vec<String> = nodes.iter().map(RedisServer::addr).collect();
     done(client, "POST", "namespaces", json!({"namespace": "ns"})).await;
     let cluster = json!({"name": "c", "nodes": addresses, "password": "a-password"});
     done(client, "POST", "namespaces/ns/clusters", cluster).await;

@@ -15,8 +15,6 @@ use super::{
 #[derive(Debug, Default)]
 pub(super) struct Session {
     authenticated: bool,
-    /// What CLIENT SETNAME said.
-    name: String,
     pub(super) readonly: bool,
     /// Set while a synchronous migration of this connection runs.
     pub(super) migration: Option<Waiting>,
@@ -73,14 +71,6 @@ impl World {
             return err("Protocol error: an empty command").into();
         };
         let name = name.to_ascii_lowercase();
-        if let ("client", [action, client, ..]) = (name.as_str(), arguments)
-            && action.eq_ignore_ascii_case("setname")
-        {
-            session.name.clone_from(client);
-        }
-        if process.faults.hidden_from.contains(&session.name) {
-            return Step::Close;
-        }
         if let Err(refusal) = process.admit(session, &name) {
             return Err(refusal).into();
         }

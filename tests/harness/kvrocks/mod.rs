@@ -1,6 +1,7 @@
 //! A test fixture: an in-process stand-in for Apache Kvrocks nodes in cluster mode.
 //!
-//! No package ships Kvrocks, so this speaks RESP2 on loopback and behaves as was recorded from real
+//! Tests use the real server ([`crate::RedisServer`]) wherever they can. This is for what that cannot show:
+//! other releases, and faults at one exact moment. It speaks RESP2 on loopback and behaves as was recorded from real
 //! nodes: the exact error sentences, and the six traps that a controller must not step into (a test of
 //! `blackbox/kvrocks/traps.rs` each). It is written from that record, without the controller's code, so
 //! that the two can disagree. It is no database: keys hold strings, nothing expires, and "disk" is memory

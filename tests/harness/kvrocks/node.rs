@@ -117,12 +117,6 @@ impl KvrocksNode {
         self.with(|process| process.faults.hung = hung);
     }
 
-    /// Closes the connections of the client with this name (CLIENT SETNAME), as if the network were broken
-    /// for that client alone.
-    pub fn hide_from(&self, client_name: &str) {
-        self.with(|process| process.faults.hidden_from.insert(client_name.to_owned()));
-    }
-
     /// Lets it answer `LOADING …` to all but AUTH, HELLO, INFO and ROLE.
     pub fn set_loading(&self, loading: bool) {
         self.with(|process| process.faults.loading = loading);
@@ -143,26 +137,14 @@ impl KvrocksNode {
         self.with(|process| process.faults.lose_import_reply = true);
     }
 
-    /// Kills it and empties its data directory. With `rsid_psync`, its configuration file says
-    /// `use-rsid-psync yes` from then on.
-    pub fn wipe(&self, rsid_psync: bool) {
+    /// Kills it and empties its data directory.
+    pub fn wipe(&self) {
         self.kill();
         self.with(|process| {
             process.store = Store::default();
             process.used_db_size = 0;
             process.nodes_conf = None;
-            process.options.rsid_psync |= rsid_psync;
         });
-    }
-
-    /// Changes `use-rsid-psync` in its configuration file, which it reads when it starts.
-    pub fn compare_histories(&self) {
-        assert!(
-            !self.is_running(),
-            "{} reads that at its start",
-            self.addr()
-        );
-        self.with(|process| process.options.rsid_psync = true);
     }
 
     /// Makes its data take so many bytes on the disk.

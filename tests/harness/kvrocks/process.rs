@@ -1,7 +1,5 @@
 //! One node: what a SIGKILL takes from it, and what its disk keeps.
 
-use std::collections::HashSet;
-
 use tokio::{task::JoinHandle, time::Instant};
 
 use super::{
@@ -99,8 +97,6 @@ pub(super) struct Faults {
     pub(super) drop_setnodes_reply: bool,
     pub(super) fail_replication_change: bool,
     pub(super) lose_import_reply: bool,
-    /// Clients, by the name that they give themselves, whose connections are closed.
-    pub(super) hidden_from: HashSet<String>,
 }
 
 /// The remembered cluster.
