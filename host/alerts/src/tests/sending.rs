@@ -118,9 +118,7 @@ async fn signatures_fit_what_is_sent() {
         &format!("{}\nSEC0123456789", query["timestamp"]),
     );
     assert_eq!(query["key"], TOKEN, "what the url held stays");
-    if let Some(expected) = expected {
-        assert_eq!(query["sign"], expected);
-    }
+    assert_eq!(query["sign"], expected);
 
     let stub = Stub::new([Answer::ok(r#"{"code":0}"#)]).await;
     let fields = json!({"format": "feishu", "secret": "SEC0123456789"});
@@ -128,22 +126,21 @@ async fn signatures_fit_what_is_sent() {
     let body = stub.asked()[0].json();
     let timestamp = body["timestamp"].as_str().unwrap();
     assert_eq!(timestamp.len(), 10, "seconds");
-    if let Some(expected) = python_hmac(&format!("{timestamp}\nSEC0123456789"), "") {
-        assert_eq!(body["sign"], expected);
-    }
+    let expected = python_hmac(&format!("{timestamp}\nSEC0123456789"), "");
+    assert_eq!(body["sign"], expected);
 }
 
-/// HMAC-SHA256 in base64 from another implementation; none if Python is not installed.
-fn python_hmac(key: &str, text: &str) -> Option<String> {
+/// HMAC-SHA256 in base64 from another implementation.
+fn python_hmac(key: &str, text: &str) -> String {
     let script = "import sys,hmac,base64\n\
         print(base64.b64encode(hmac.new(sys.argv[1].encode(),sys.argv[2].encode(),'sha256')\
         .digest()).decode())";
     let output = std::process::Command::new("python3")
         .args(["-c", script, key, text])
         .output()
-        .ok()?;
+        .expect("run python3");
     assert!(output.status.success());
-    Some(String::from_utf8(output.stdout).unwrap().trim().to_owned())
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
 #[tokio::test]

@@ -107,10 +107,7 @@ mod tests {
     #[tokio::test]
     async fn each_client_gets_its_own_response_though_others_get_none_or_fail() {
         for host in ["127.0.0.1:0", "[::1]:0"] {
-            let Ok(server) = UdpSocket::bind(host).await else {
-                eprintln!("left out, since this machine has no {host}");
-                continue;
-            };
+            let server = UdpSocket::bind(host).await.expect(host);
             let mut clients = Vec::new();
             for number in 0..50 {
                 let client = UdpSocket::bind(host).await.unwrap();
