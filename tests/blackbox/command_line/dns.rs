@@ -3,14 +3,14 @@
 use std::fs;
 use std::process::Stdio;
 
-use portolan_tests::{AliStub, Cluster, PATIENCE, Port, built_plugins, eventually};
+use portolan_tests::{AliStub, Cluster, PATIENCE, Port, Setup, built_plugins, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::time::timeout;
 
 use super::ran::{Ran, command, ran, with_input};
-use crate::dns::cluster_with_plugins;
+use crate::dns::CONFIG;
 
 pub(super) const KEY_ID: &str = "LTAI-of-a-test";
 pub(super) const SECRET: &str = "the-secret-of-a-test-account";
@@ -26,8 +26,16 @@ pub(super) struct Scene {
 impl Scene {
     /// A group whose account `ali` serves the first of the zones.
     pub(super) async fn new(zones: &[&str]) -> Self {
+        let mut group = Cluster::start_with(Setup {
+            // On a busy machine, a round trip can take longer than the profile `lan` allows, and that is trouble.
+            config: format!("{CONFIG}\n[raft]\nprofile = \"wan\"\n"),
+            plugins: Some(built_plugins()),
+            ..Setup::default()
+        })
+        .await;
+        group.all_ready().await;
         let scene = Self {
-            group: cluster_with_plugins(&built_plugins()).await,
+            group,
             ali: AliStub::start(KEY_ID, SECRET, zones).await,
             home: TempDir::new().unwrap(),
         };
