@@ -102,6 +102,13 @@ impl RealStage {
         let reply = self.client().post(&path, &Value::Null).await;
         assert_eq!(reply.status, 200, "{}", reply.complaint());
     }
+
+    /// The member probes again. A restart ends the long interval that has begun.
+    async fn is_watched_again(&mut self) {
+        self.change_settings(json!({})).await;
+        self.group.kill9_all();
+        self.group.restart_all().await;
+    }
 }
 
 async fn write(node: &RedisServer, prefix: &str, count: usize) {
@@ -190,7 +197,7 @@ async fn a_former_master_that_keeps_writes_of_its_own_is_no_master_again() {
     let body = reply.body;
     assert!(body.contains("resynchronised first"), "{body}");
     stage.nodes[1].kill();
-    stage.change_settings(json!({})).await;
+    stage.is_watched_again().await;
     stage.event("failover-refused").await;
     assert_eq!(stage.master(0).await.unwrap(), stage.nodes[1].addr());
 }
@@ -253,7 +260,7 @@ async fn who_was_emptied_counts_again_and_takes_over() {
     assert!(stage.is_astray(0).await);
     stage.nodes[0].wipe();
     stage.nodes[0].restart().await;
-    stage.change_settings(json!({})).await;
+    stage.is_watched_again().await;
     counts_again(stage).await;
 }
 

@@ -140,9 +140,10 @@ async fn slots_that_have_arrived_are_not_sent_again_though_their_source_knows_no
     let asked = source.commands();
     let asks = |command: &&String| command.starts_with("CLUSTERX MIGRATE");
     assert_eq!(asked.iter().filter(asks).count(), 1, "{asked:?}");
-    // The source took writes again for a moment, which the operator must know.
-    let warning = stage.event("conflict").await.to_string();
-    assert!(warning.contains("has sent the slots 0-9"), "{warning}");
+    // The source came back without a topology, so it never took writes to these slots again.
+    assert_eq!(stage.count_events("conflict").await, 0);
+    let moved = set(source, &key, "stale").await.text();
+    assert_eq!(moved, format!("MOVED 5 {}", target.addr()));
 }
 
 #[tokio::test]

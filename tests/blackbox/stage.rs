@@ -49,6 +49,8 @@ impl RealStage {
     pub(crate) async fn kvrocks(shards: usize, per_shard: usize) -> Self {
         let nodes = RedisServer::start_many(shards * per_shard, &kvrocks()).await;
         let setup = Setup {
+            // Kvrocks reports how full the machine's disk is, which must not decide a plan.
+            config: "[shards]\nmax_fill_percent = 100\n".into(),
             plugins: Some(built_plugins()),
             ..alone()
         };

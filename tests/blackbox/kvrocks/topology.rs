@@ -211,6 +211,18 @@ async fn the_topology_outlives_a_kill_where_it_is_persisted() {
 }
 
 #[tokio::test]
+async fn a_running_node_can_be_told_to_forget_its_topology_at_its_next_start() {
+    const PERSIST: &str = "persist-cluster-nodes-enabled";
+    let node = Kvrocks::network().start().await;
+    push(&node, 1, &[master(1, &node, "0-16383")], 4).await;
+    assert_eq!(ask(&node, &["CONFIG", "SET", PERSIST, "no"]).await, "OK");
+    node.restart().await;
+    assert_eq!(node.topology_version(), -1);
+    let setting = node.client().await.call(&["CONFIG", "GET", PERSIST]).await;
+    assert_eq!(texts(&setting), [PERSIST, "yes"]);
+}
+
+#[tokio::test]
 async fn reset_forgets_the_topology_of_an_empty_node() {
     let net = Kvrocks::network();
     let (one, _two) = two_masters(&net).await;

@@ -11,6 +11,9 @@ use super::{
     world::World,
 };
 
+/// Switching it off deletes `nodes.conf`.
+const PERSIST: &str = "persist-cluster-nodes-enabled";
+
 /// What a connection remembers.
 #[derive(Debug, Default)]
 pub(super) struct Session {
@@ -92,7 +95,6 @@ impl Process {
         if password && !session.authenticated && !["auth", "hello"].contains(&name) {
             return Err("NOAUTH Authentication required.".to_owned());
         }
-        // Guess: which commands are answered meanwhile.
         let while_loading = ["auth", "hello", "info", "role"].contains(&name);
         if self.faults.loading && !while_loading {
             return Err("LOADING kvrocks is restoring the db from backup".to_owned());
@@ -144,7 +146,8 @@ impl Process {
             "slaveof" => err("can't change to slave in cluster mode"),
             "cluster" => return self.cluster(texts),
             "clusterx" => return self.clusterx(session, texts),
-            // HELLO too, as an old server answers it: clients fall back to RESP2.
+            // HELLO too, as an old server answers it: clients fall back to RESP2. And POLLUPDATES and
+            // APPLYBATCH, which a real node has: stories about its log run on the real server.
             _ => err(&format!(
                 "unknown command `{name}`, with args beginning with: "
             )),
@@ -157,7 +160,6 @@ impl Process {
             return err("wrong number of arguments");
         };
         if self.memory.requirepass.is_empty() {
-            // Guess: as Redis did.
             return err("Client sent AUTH, but no password is set");
         }
         if *password != self.memory.requirepass {
@@ -197,9 +199,20 @@ impl Process {
         let Some((name, values)) = arguments.split_first() else {
             return err("wrong number of arguments");
         };
-        if name.eq_ignore_ascii_case("use-rsid-psync") && action.eq_ignore_ascii_case("get") {
-            let value = if self.options.rsid_psync { "yes" } else { "no" };
-            return Ok(Resp::Array(vec![Resp::bulk(name), Resp::bulk(value)]));
+        let switch = |is_on: bool| {
+            let value = if is_on { "yes" } else { "no" };
+            Ok(Resp::Array(vec![Resp::bulk(name), Resp::bulk(value)]))
+        };
+        let action = action.to_ascii_lowercase();
+        match (action.as_str(), name.to_ascii_lowercase().as_str(), values) {
+            ("get", "use-rsid-psync", []) => return switch(self.options.rsid_psync),
+            ("get", PERSIST, []) => return switch(self.memory.persist),
+            ("set", PERSIST, [value]) => {
+                self.memory.persist = value == "yes";
+                self.persist_topology();
+                return Ok(Resp::ok());
+            }
+            _ => {}
         }
         let memory = &mut self.memory;
         let setting = match name.to_ascii_lowercase().as_str() {
@@ -207,7 +220,7 @@ impl Process {
             "masterauth" => Some(&mut memory.masterauth),
             _ => None,
         };
-        match (action.to_ascii_lowercase().as_str(), setting, values) {
+        match (action.as_str(), setting, values) {
             ("get", Some(value), []) => Ok(Resp::Array(vec![
                 Resp::bulk(name),
                 Resp::bulk(value.clone()),
@@ -217,9 +230,10 @@ impl Process {
                 setting.clone_from(value);
                 Ok(Resp::ok())
             }
-            // Guess.
-            ("set", None, [_]) => err("Unsupported CONFIG parameter"),
-            _ => err("CONFIG subcommand must be one of GET, SET"),
+            ("set", None, [_]) => err(&format!(
+                "CONFIG SET '{name}' error: Unsupported CONFIG parameter: {name}"
+            )),
+            _ => err("CONFIG subcommand must be one of GET, SET, REWRITE"),
         }
     }
 }

@@ -24,7 +24,8 @@ impl World {
             let version = process.options.version;
             parts.push(format!(
                 "# Server\r\nversion:{version}\r\nkvrocks_version:{version}\r\nredis_version:4.0.0\r\n\
-                 tcp_port:{port}\r\n"
+                 tcp_port:{port}\r\nprocess_id:{}\r\n",
+                process.generation
             ));
         }
         if wanted("stats") {
@@ -33,7 +34,14 @@ impl World {
                 process.memory.full_copies
             ));
         }
-        if wanted("replication") {
+        let is_loading = process.faults.loading;
+        if wanted("persistence") {
+            parts.push(format!(
+                "# Persistence\r\nloading:{}\r\n",
+                u8::from(is_loading)
+            ));
+        }
+        if wanted("replication") && !is_loading {
             parts.push(format!(
                 "# Replication\r\n{}",
                 match &process.memory.upstream {

@@ -71,6 +71,8 @@ pub(super) struct Process {
 pub(super) struct Memory {
     pub(super) requirepass: String,
     pub(super) masterauth: String,
+    /// `persist-cluster-nodes-enabled`, which CONFIG SET changes until the next start.
+    pub(super) persist: bool,
     pub(super) topology: Topology,
     /// Set on a replica.
     pub(super) upstream: Option<Upstream>,
@@ -132,6 +134,7 @@ impl Process {
         self.memory = Memory {
             requirepass: self.options.password.clone(),
             masterauth: self.options.password.clone(),
+            persist: self.options.persist,
             ..Memory::default()
         };
         // Every start begins a new history, whatever the role was, before the node learns of a master.
@@ -171,7 +174,7 @@ impl Process {
 
     pub(super) fn persist_topology(&mut self) {
         let topology = &self.memory.topology;
-        self.nodes_conf = self.options.persist.then(|| NodesConf {
+        self.nodes_conf = self.memory.persist.then(|| NodesConf {
             version: topology.version,
             id: topology.id.clone(),
             nodes: topology.dump(),
