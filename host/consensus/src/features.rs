@@ -22,6 +22,8 @@ use crate::versions::Versions;
 pub enum Feature {
     /// All that the first release writes.
     FirstRelease = 1,
+    /// What protects the data of sharded clusters: handovers, losses, the processes of masters, and their events.
+    ClusterSafety = 2,
 }
 
 /// How often a member with a higher level than the group's tries to raise it, and how often other members look.
@@ -114,7 +116,9 @@ pub(crate) async fn follow(member: WeakMember) {
             }
         }
         let is_ahead = member.versions().features > member.feature_level().level;
-        if is_ahead && member.leadership().borrow().is_self {
+        let mut leadership = member.leadership();
+        let leads = leadership.borrow_and_update().is_self;
+        if is_ahead && leads {
             let raised = tokio::select! {
                 raised = member.raise_level() => raised,
                 () = member.stopped() => return,
@@ -125,7 +129,11 @@ pub(crate) async fn follow(member: WeakMember) {
         }
         drop(member);
         let pause = if is_ahead { INTERVAL } else { RARELY };
-        let _ = tokio::time::timeout(pause, level.changed()).await;
+        tokio::select! {
+            _ = tokio::time::timeout(pause, level.changed()) => {}
+            // A new group gets its level as soon as it has a leader.
+            Ok(()) = leadership.changed(), if is_ahead => {}
+        }
     }
 }
 

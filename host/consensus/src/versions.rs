@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 /// The feature levels, from 1 on: the first release that has each.
 pub const FEATURES: &[&str] = &[
     // All that members have read since the first release.
-    "0.1.0",
+    "0.1.0", // `Feature::ClusterSafety`.
+    "0.2.0",
 ];
 
 /// The oldest and the newest protocol between members that this daemon speaks. The newest one of a release is

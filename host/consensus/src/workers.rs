@@ -52,6 +52,11 @@ pub struct Worker {
 }
 
 impl Worker {
+    /// A worker that no member lists, for work that runs without one.
+    pub fn unlisted(name: &str) -> Self {
+        Workers::default().start(name.to_owned())
+    }
+
     /// A worker for a part of this one's work. Each reports only for itself.
     pub fn part(&self, name: impl Display) -> Self {
         let name = format!("{}/{name}", self.view.lock().name);
