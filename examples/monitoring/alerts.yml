@@ -238,6 +238,21 @@ groups:
           summary: "A replica that {{ $labels.job }} manages cannot take over ({{ $labels.kind }})."
           runbook: docs/runbook.md#portolanreplicaunfit
 
+      - alert: PortolanWritesLost
+        expr: max by (job, kind) (portolan_trouble{kind="writes-lost"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A master that {{ $labels.job }} manages has lost acknowledged writes."
+          runbook: docs/runbook.md#portolanwriteslost
+
+      - alert: PortolanShardUnwritable
+        expr: max by (job, kind) (portolan_trouble{kind="shard-unwritable"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "A shard that {{ $labels.job }} manages takes no writes."
+          runbook: docs/runbook.md#portolanshardunwritable
+
       - alert: PortolanTopologyConflict
         expr: max by (job, kind) (portolan_trouble{kind="version-conflict"}) > 0
         for: 5m

@@ -127,6 +127,14 @@
   series:
     portolan_trouble{kind="needs-resync"}: {quiet: "0x60", firing: "1x60"}
 
+- alert: PortolanWritesLost
+  series:
+    portolan_trouble{kind="writes-lost"}: {quiet: "0x60", firing: "1x60"}
+
+- alert: PortolanShardUnwritable
+  series:
+    portolan_trouble{kind="shard-unwritable"}: {quiet: "0x60", firing: "1x60"}
+
 - alert: PortolanTopologyConflict
   series:
     portolan_trouble{kind="version-conflict"}: {quiet: "0x60", firing: "1x60"}

@@ -15,7 +15,7 @@ use http::StatusCode;
 
 pub(crate) use clusters::{
     cluster, clusters, create_cluster, create_namespace, delete_cluster, delete_namespace,
-    import_cluster, namespaces, sync,
+    import_cluster, namespace, namespaces, sync,
 };
 pub(crate) use envelope::{Data, data};
 pub(crate) use events::events;

@@ -38,6 +38,8 @@ pub(crate) struct Status {
     /// Whether nothing is in trouble. Notices, which only ask for a decision, do not count.
     ok: bool,
     pub(crate) troubles: Vec<Trouble>,
+    /// Settings of clusters' nodes that invite the loss of data. They are no trouble yet.
+    warnings: Vec<String>,
     group: Group,
     /// What runs on the leader.
     workers: Vec<Worker>,
@@ -197,6 +199,11 @@ fn judge(
         }
         None => (None, None, None),
     };
+    let warnings = clusters.iter().flatten().flat_map(|cluster| {
+        let warnings = cluster.view.warnings.iter();
+        warnings.map(|warning| format!("cluster {}: {warning}", cluster.name))
+    });
+    let warnings = warnings.collect();
     let clusters = clusters.map(|all| all.into_iter().map(|it| (it.name, it.view)).collect());
     let workers = answered(&own, reports).flat_map(|(member, report)| {
         let views = report.workers.iter().cloned();
@@ -205,6 +212,7 @@ fn judge(
     Status {
         ok: troubles.iter().all(|trouble| trouble.kind.is_notice()),
         troubles,
+        warnings,
         workers: workers.collect(),
         group: Group {
             asked: own.group.id,

@@ -126,6 +126,10 @@ kinds! {
     ReplicaBehind = "replica-behind",
     /// A node may hold writes that its master does not have.
     NeedsResync = "needs-resync",
+    /// A master has lost acknowledged writes, and no operator has accepted that.
+    WritesLost = "writes-lost",
+    /// A shard takes no writes although its master answers.
+    ShardUnwritable = "shard-unwritable",
     /// A node has a newer topology than the one that is stored.
     VersionConflict = "version-conflict",
     /// A migration is under way and does not advance.

@@ -85,6 +85,8 @@ impl<'a> Request<'a> {
 #[derive(Debug, Default, Deserialize)]
 struct TopologyPush {
     #[serde(default)]
+    warnings: Vec<String>,
+    #[serde(default)]
     failed: Vec<FailedPush>,
 }
 
@@ -355,12 +357,23 @@ impl Answer {
         object.into()
     }
 
-    /// A warning for each node that has not received the change.
+    /// A warning for each node that has not received the change, and for each setting that invites the loss of data.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
         let failed = self.pushed.iter().flat_map(|pushed| &pushed.failed);
-        failed.map(|FailedPush { addr, reason }| {
+        let failed = failed.map(|FailedPush { addr, reason }| {
             format!("node {addr} has not received the change yet: {reason}")
-        })
+        });
+        let of_nodes = self
+            .pushed
+            .iter()
+            .flat_map(|pushed| pushed.warnings.iter().cloned());
+        let of_cluster = self.data["cluster"]["warnings"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        failed
+            .chain(of_nodes)
+            .chain(of_cluster.filter_map(|it| it.as_str().map(str::to_owned)))
     }
 }
 

@@ -49,6 +49,7 @@ struct StatusReport {
     /// Whether the troubles are only notices.
     ok: bool,
     troubles: Vec<Trouble>,
+    warnings: Vec<String>,
     group: group::Group,
     workers: Vec<workers::Worker>,
     sites: Option<Vec<Site>>,
@@ -89,6 +90,7 @@ impl Run for Status {
 fn status_text(report: &StatusReport, width: Option<u16>) -> String {
     let parts = [
         troubles_text(&report.troubles, report.ok),
+        warnings_text(&report.warnings),
         group::text(&report.group, width),
         workers::text(&report.workers, width),
         steering::sites(report.sites.as_deref().unwrap_or_default(), width),
@@ -98,6 +100,13 @@ fn status_text(report: &StatusReport, width: Option<u16>) -> String {
     ];
     let parts: Vec<String> = parts.into_iter().filter(|text| !text.is_empty()).collect();
     parts.join("\n\n")
+}
+
+fn warnings_text(warnings: &[String]) -> String {
+    match warnings {
+        [] => String::new(),
+        warnings => format!("Warnings:\n  {}", warnings.join("\n  ")),
+    }
 }
 
 fn troubles_text(troubles: &[Trouble], are_notices: bool) -> String {

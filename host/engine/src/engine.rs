@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
+use crate::forks::Comparison;
 use crate::migration::{Arrival, Migration, Started, Stopped, Transfer};
-use crate::names::NodeId;
+use crate::names::{NodeAddr, NodeId};
 use crate::node::{Access, Fitness, NodeError, Peer, Probe, Statistics};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
@@ -18,6 +19,66 @@ pub trait Engine: Send + Sync {
 
     /// Reads the current state of a node.
     async fn probe(&self, node: &Access) -> Result<Probe, NodeError>;
+
+    /// Whether nothing listens at an address: the server has ended. A busy one still accepts connections.
+    async fn has_ended(&self, addr: &NodeAddr) -> bool;
+
+    /// Returns when the server at an address closes an idle connection, as it does when its process ends.
+    async fn hangs_up(&self, addr: &NodeAddr);
+
+    /// The settings of a node that invite the loss of data, each as the end of a sentence about the node.
+    async fn risks(&self, _: &Access) -> Result<Vec<String>, NodeError> {
+        Ok(vec![])
+    }
+
+    /// Keeps a replica from connecting to its master, which may return with less data than the replica has. The
+    /// hold outlasts pushes, and ends with [`Engine::release`] or when the node becomes a master. Idempotent.
+    async fn hold(&self, node: &Access) -> Result<(), NodeError>;
+
+    /// Lets a held replica follow its master again. It must have this topology already. Idempotent.
+    async fn release(&self, node: &Access, topology: &Topology) -> Result<(), NodeError>;
+
+    /// Compares the writes of a replica and its master by their contents, around the sequence number `from` and
+    /// after it. None if their logs do not tell.
+    async fn compare(
+        &self,
+        _master: &Access,
+        _replica: &Access,
+        _from: u64,
+    ) -> Result<Option<Comparison>, NodeError> {
+        Ok(None)
+    }
+
+    /// Makes a replica that has this topology replace its data with a full copy of its master's. Returns a mark
+    /// for [`Engine::has_resynced`].
+    async fn resync(
+        &self,
+        _replica: &Access,
+        _master: &Access,
+        _: &Topology,
+    ) -> Result<u64, NodeError> {
+        Ok(0)
+    }
+
+    /// Whether the copy that [`Engine::resync`] began has replaced the replica's data.
+    async fn has_resynced(&self, _replica: &Access, _mark: u64) -> Result<bool, NodeError> {
+        Ok(true)
+    }
+
+    /// Makes a replica the master without its master's consent, if its kind of server would ask for that.
+    async fn take_over(&self, _: &Access) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Whether a node would come back from a restart with its topology, but without its migrations.
+    async fn persists_topology(&self, _: &Access) -> Result<bool, NodeError> {
+        Ok(false)
+    }
+
+    /// Changes [`Engine::persists_topology`] until the node restarts.
+    async fn persist_topology(&self, _: &Access, _persist: bool) -> Result<(), NodeError> {
+        Ok(())
+    }
 
     /// What a node reports about itself and the other nodes. Empty for servers that do not watch one another.
     async fn peers(&self, _: &Access) -> Result<Vec<Peer>, NodeError> {
@@ -50,6 +111,11 @@ pub trait Engine: Send + Sync {
     /// when it restarts. Sending the slots again would overwrite what the target has written since.
     async fn arrival(&self, _: &Transfer) -> Result<Arrival, NodeError> {
         Ok(Arrival::No)
+    }
+
+    /// Ends an import that is [`Arrival::Open`] at the target.
+    async fn abort_import(&self, _: &Transfer) -> Result<(), NodeError> {
+        Ok(())
     }
 
     /// Whether the source remembers that it has sent exactly these slots since it started.

@@ -38,17 +38,33 @@ impl Forks {
     }
 
     /// Up to which sequence number the data of a node that last knew `version` can belong to the shard; none
-    /// if there is no limit. A node that was never in the shard (version 0) shares only its beginning.
+    /// if there is no limit. A node that was never in the shard (version 0) shares nothing.
     pub fn shared_since(&self, version: u64) -> Option<u64> {
+        if version == 0 {
+            return Some(0);
+        }
         let unheard = self.0.iter().find(|fork| fork.version > version);
-        let shared = unheard.map(|fork| fork.sequence);
-        shared.or((version == 0).then_some(0))
+        unheard.map(|fork| fork.sequence)
     }
 
     /// The version of the last fork; 0 if there is none.
     pub fn newest(&self) -> u64 {
         self.0.last().map_or(0, |fork| fork.version)
     }
+}
+
+/// How the history of a replica compares with its master's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Comparison {
+    /// The master has all of the replica's writes.
+    Contained,
+    /// The replica has writes that the master lacks.
+    Diverged {
+        /// Both have the same writes up to this sequence number at least.
+        shared: u64,
+        /// How many the master lacks, at least.
+        missing: u64,
+    },
 }
 
 #[cfg(test)]
@@ -76,6 +92,9 @@ mod tests {
     fn a_shard_of_which_nothing_is_known_shares_nothing_with_who_never_was_in_it() {
         assert_eq!(Forks::default().shared_since(0), Some(0));
         assert_eq!(Forks::default().shared_since(1), None);
+        let mut imported = Forks::default();
+        imported.add(5, 600);
+        assert_eq!(imported.shared_since(0), Some(0));
     }
 
     #[test]
@@ -86,7 +105,7 @@ mod tests {
             all.push((2 * number, 10 * number));
         }
         assert_eq!(forks.0.len(), KEPT);
-        for version in 0..=6 * KEPT as u64 {
+        for version in 1..=6 * KEPT as u64 {
             let least = all.iter().find(|(fork, _)| *fork > version);
             let exact = least.map(|(_, sequence)| *sequence);
             let found = forks.shared_since(version);

@@ -1,6 +1,6 @@
 //! Reads texts in the format of `INFO`.
 
-use crate::node::NodeError;
+use crate::node::{NodeError, Probe, Standing};
 use crate::topology::Role;
 
 /// A field of a text in the format of `INFO`.
@@ -44,6 +44,18 @@ pub(crate) fn replication(text: &str) -> Result<Replication, NodeError> {
         // -1 while there is no link.
         last_contact_s: number(text, "master_last_io_seconds_ago"),
         sequence: u64::try_from(sequence).unwrap_or(0),
+    })
+}
+
+/// What the `INFO` of every kind of server says about a node.
+pub(crate) fn probe(info: &str, id: &str, standing: Standing) -> Result<Probe, NodeError> {
+    let replication = replication(info)?;
+    Ok(Probe {
+        id: id.trim().parse().ok(),
+        is_linked: replication.is_linked,
+        last_contact_s: replication.last_contact_s,
+        is_barred: field(info, "slave_priority") == Some("0"),
+        ..Probe::new(standing, replication.role, replication.sequence)
     })
 }
 

@@ -1,21 +1,28 @@
 //! The engine for Kvrocks: `CLUSTERX`, and the `CLUSTER` commands that read.
 
+mod hold;
+mod log;
 mod migrate;
+mod probe;
+mod resync;
 mod text;
 mod topology;
 
+use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use redis::Pipeline;
+use parking_lot::Mutex;
 
 use self::text::{parse_nodes, parse_version};
 use crate::engine::Engine;
-use crate::info::{field, number, replication};
-use crate::link::{Links, command};
+use crate::forks::Comparison;
+use crate::info::{field, number};
+use crate::link::{self, Links, command};
 use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
-use crate::names::NodeId;
-use crate::node::{Access, Fitness, NodeError, Probe, Standing, Statistics};
+use crate::names::{NodeAddr, NodeId};
+use crate::node::{Access, Fitness, NodeError, Probe, Statistics};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
 
@@ -23,6 +30,8 @@ use crate::topology::{Pushed, Topology};
 const NOT_INITIALISED: &str = "The cluster is not initialized";
 /// Part of the error for a subcommand of `CLIENT` that the node does not know.
 const NO_SUCH_CLIENT_COMMAND: &str = "try CLIENT";
+/// The setting by which a node keeps its topology in `nodes.conf`. Switching it off deletes that file.
+const PERSIST: &str = "persist-cluster-nodes-enabled";
 /// How many keys one `SCAN` asks for when it looks for the first key.
 const A_FEW: &str = "10";
 
@@ -30,6 +39,7 @@ const A_FEW: &str = "10";
 #[derive(Clone)]
 pub struct Kvrocks {
     links: Links,
+    writes: Arc<Mutex<HashMap<NodeAddr, probe::Writes>>>,
 }
 
 impl Kvrocks {
@@ -37,6 +47,7 @@ impl Kvrocks {
     pub fn new(client_name: &str) -> Self {
         Self {
             links: Links::new(client_name),
+            writes: Arc::default(),
         }
     }
 
@@ -82,21 +93,77 @@ impl Engine for Kvrocks {
     }
 
     async fn probe(&self, node: &Access) -> Result<Probe, NodeError> {
-        let mut commands = Pipeline::new();
-        commands.cmd("CLUSTERX").arg("MYID");
-        commands.cmd("CLUSTERX").arg("VERSION");
-        commands.cmd("INFO").arg("replication");
-        let (id, version, info): (String, String, String) =
-            self.links.ask_all(node, &commands).await?;
-        let replication = replication(&info)?;
-        Ok(Probe {
-            id: id.trim().parse().ok(),
-            standing: parse_version(&version)?.map_or(Standing::Outside, Standing::At),
-            role: replication.role,
-            is_linked: replication.is_linked,
-            last_contact_s: replication.last_contact_s,
-            sequence: replication.sequence,
-        })
+        self.read_state(node).await
+    }
+
+    async fn has_ended(&self, addr: &NodeAddr) -> bool {
+        link::has_ended(addr).await
+    }
+
+    async fn hangs_up(&self, addr: &NodeAddr) {
+        link::hangs_up(addr).await;
+    }
+
+    async fn risks(&self, node: &Access) -> Result<Vec<String>, NodeError> {
+        let mut risks = vec![];
+        if !self.compares_histories(node).await? {
+            risks.push(
+                "`use-rsid-psync` is off, so a replica follows a master that has lost its last writes and keeps \
+                 other contents: switch it on"
+                    .to_owned(),
+            );
+        }
+        let no_log = self
+            .links
+            .setting(node, "rocksdb.write_options.disable_wal");
+        if no_log.await?.as_deref() == Some("yes") {
+            risks.push(
+                "`rocksdb.write_options.disable_wal` is on, so a crash loses writes and replicas get none: switch \
+                 it off"
+                    .to_owned(),
+            );
+        }
+        Ok(risks)
+    }
+
+    async fn hold(&self, node: &Access) -> Result<(), NodeError> {
+        self.follow_nobody(node).await
+    }
+
+    async fn release(&self, node: &Access, topology: &Topology) -> Result<(), NodeError> {
+        self.follow_again(node, topology).await
+    }
+
+    async fn compare(
+        &self,
+        master: &Access,
+        replica: &Access,
+        from: u64,
+    ) -> Result<Option<Comparison>, NodeError> {
+        self.compare_logs(master, replica, from).await
+    }
+
+    async fn resync(
+        &self,
+        replica: &Access,
+        master: &Access,
+        topology: &Topology,
+    ) -> Result<u64, NodeError> {
+        self.force_full_sync(replica, master, topology).await
+    }
+
+    async fn has_resynced(&self, replica: &Access, mark: u64) -> Result<bool, NodeError> {
+        self.has_lost_padding(replica, mark).await
+    }
+
+    async fn persists_topology(&self, node: &Access) -> Result<bool, NodeError> {
+        Ok(self.links.setting(node, PERSIST).await?.as_deref() == Some("yes"))
+    }
+
+    async fn persist_topology(&self, node: &Access, persist: bool) -> Result<(), NodeError> {
+        let value = if persist { "yes" } else { "no" };
+        let words = ["CONFIG", "SET", PERSIST, value];
+        self.text(node, &words).await.map(drop)
     }
 
     async fn topology(&self, node: &Access) -> Result<Option<Topology>, NodeError> {
@@ -138,6 +205,13 @@ impl Engine for Kvrocks {
         self.has_arrived(transfer).await
     }
 
+    async fn abort_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
+        // An import ends with its connection, which `CLIENT LIST` does not tell from those of clients.
+        let kill = command(&["CLIENT", "KILL", "TYPE", "normal"]);
+        let killed = self.links.ask::<redis::Value>(&transfer.target, &kill);
+        killed.await.map(drop)
+    }
+
     async fn was_sent(&self, transfer: &Transfer) -> Result<bool, NodeError> {
         let last = self.carry_on(transfer).await?;
         Ok(last.is_some_and(|last| {
@@ -173,12 +247,8 @@ impl Engine for Kvrocks {
 
     async fn compares_histories(&self, node: &Access) -> Result<bool, NodeError> {
         // This can be set only in the node's configuration file.
-        let get = command(&["CONFIG", "GET", "use-rsid-psync"]);
-        match self.links.ask::<Vec<String>>(node, &get).await {
-            Ok(pairs) => Ok(pairs.get(1).is_some_and(|value| value == "yes")),
-            Err(NodeError::Refused(_)) => Ok(false),
-            Err(error) => Err(error),
-        }
+        let setting = self.links.setting(node, "use-rsid-psync").await?;
+        Ok(setting.as_deref() == Some("yes"))
     }
 
     async fn pause(&self, node: &Access, time: Duration) -> Result<(), NodeError> {

@@ -34,15 +34,15 @@ pub mod twin;
 
 pub use self::engine::Engine;
 pub use self::engines::Engines;
-pub use self::forks::Forks;
+pub use self::forks::{Comparison, Forks};
 pub use self::keyslot::hash_slot;
 pub use self::kind::EngineKind;
 pub use self::kvrocks::Kvrocks;
-pub use self::link::has_ended;
 pub use self::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
 pub use self::names::{BadName, NodeAddr, NodeId};
 pub use self::node::{
-    Access, Fitness, NodeError, Peer, Probe, SlotStatistics, Standing, Statistics,
+    Access, Fitness, Lineage, NodeError, Peer, Probe, SlotStatistics, Standing, Statistics,
+    WriteError,
 };
 pub use self::redis::Redis;
 pub use self::slots::{NotSlots, SLOTS, SlotRange, SlotSet, even_split, parse_ranges};

@@ -100,6 +100,20 @@ impl Links {
         self.answer(node, Question::All(commands)).await
     }
 
+    /// The value of a setting; none if the node does not have it, or does not show its settings.
+    pub(crate) async fn setting(
+        &self,
+        node: &Access,
+        name: &str,
+    ) -> Result<Option<String>, NodeError> {
+        let get = command(&["CONFIG", "GET", name]);
+        match self.ask::<Vec<String>>(node, &get).await {
+            Ok(pair) => Ok(pair.into_iter().nth(1)),
+            Err(NodeError::Refused(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Sends commands to one of a node's databases, and reads all answers. The commands go together with the
     /// change of the database and back, so other users of the connection do not notice.
     pub(crate) async fn within<T: FromRedisValue>(
@@ -247,11 +261,19 @@ async fn turned_away(node: &Access, error: &RedisError) -> Option<NodeError> {
 }
 
 /// Whether nothing listens at the address of a server: it has ended. A busy server still accepts connections.
-pub async fn has_ended(addr: &NodeAddr) -> bool {
+pub(crate) async fn has_ended(addr: &NodeAddr) -> bool {
     let connection = TcpStream::connect((addr.host(), addr.port()));
     match timeout(GREETING_TIMEOUT, connection).await {
         Ok(Err(error)) => error.kind() == std::io::ErrorKind::ConnectionRefused,
         Ok(Ok(_)) | Err(_) => false,
+    }
+}
+
+/// Returns when a server closes an idle connection, or does not accept one.
+pub(crate) async fn hangs_up(addr: &NodeAddr) {
+    if let Ok(mut stream) = TcpStream::connect((addr.host(), addr.port())).await {
+        // Whatever it says unasked is the reason for which it closes the connection.
+        let _ = stream.read(&mut [0]).await;
     }
 }
 

@@ -80,8 +80,10 @@ impl Migration {
 /// Whether slots have arrived, as their target reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Arrival {
-    /// They have not arrived completely.
+    /// They have not arrived completely, and nothing is arriving.
     No,
+    /// A source is still connected, and may complete them.
+    Open,
     /// They have arrived at some time since the target started, but it does not serve them now.
     Remembered,
     /// The target serves them.

@@ -71,6 +71,16 @@ text_type! {
 }
 
 impl NodeAddr {
+    /// Reads an address in `CLUSTER NODES`: `127.0.0.1:7000@17000,host`. An IPv6 address has no brackets there.
+    pub(crate) fn listed(text: &str) -> Option<Self> {
+        let text = text.split('@').next()?;
+        let (host, port) = text.rsplit_once(':')?;
+        match host.parse::<Ipv6Addr>() {
+            Ok(host) => format!("[{host}]:{port}").parse().ok(),
+            Err(_) => text.parse().ok(),
+        }
+    }
+
     /// The host, an IPv6 address without its brackets.
     pub fn host(&self) -> &str {
         let host = self.0.rsplit_once(':').map_or("", |(host, _)| host);

@@ -1,5 +1,6 @@
 //! A node: how to reach it, and what it reports.
 
+use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use crate::names::{NodeAddr, NodeId};
@@ -100,6 +101,63 @@ pub struct Probe {
     pub last_contact_s: Option<u64>,
     /// The position of its data in the replication history; grows with each write.
     pub sequence: u64,
+    /// Names its process: another name means that it was restarted.
+    pub process: Option<String>,
+    /// Where its data comes from, if its kind of server says so.
+    pub lineage: Option<Lineage>,
+    /// Why it refuses writes; for a replica, why it might as a master.
+    pub write_error: Option<WriteError>,
+    /// Whether it answers clients with `CLUSTERDOWN` although it has a topology.
+    pub is_cluster_down: bool,
+    /// Whether its operator has given it the priority 0, so that it is not chosen as a master.
+    pub is_barred: bool,
+    /// Whether it is a replica that is kept from its master: see [`Engine::hold`](crate::Engine::hold).
+    pub is_held: bool,
+}
+
+impl Probe {
+    /// A healthy node without an id, of which nothing else is known.
+    pub fn new(standing: Standing, role: Role, sequence: u64) -> Self {
+        Self {
+            id: None,
+            standing,
+            role,
+            is_linked: role == Role::Slave,
+            last_contact_s: None,
+            sequence,
+            process: None,
+            lineage: None,
+            write_error: None,
+            is_cluster_down: false,
+            is_barred: false,
+            is_held: false,
+        }
+    }
+}
+
+/// The replication history of a Redis or Valkey node. Sequence numbers can be compared only within one history, and
+/// a master starts a new one whenever it starts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lineage {
+    /// The id of the history.
+    pub id: String,
+    /// The history that this one continues, and up to which sequence number the node has that.
+    pub parent: Option<(String, u64)>,
+    /// The number of its keys.
+    pub keys: u64,
+    /// Whether it appends each write to a file. That file does not name its history.
+    pub is_logged: bool,
+    /// How many writes its last snapshot lacks.
+    pub unsaved: u64,
+}
+
+/// Why a node refuses writes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WriteError {
+    /// The server's words, or what its `INFO` shows.
+    pub reason: String,
+    /// Whether its own storage is the cause. Otherwise a replica in its place would refuse them, too.
+    pub is_storage: bool,
 }
 
 /// What a node reports about itself or another node, for servers that watch one another.
@@ -111,6 +169,8 @@ pub struct Peer {
     pub addr: Option<NodeAddr>,
     /// Whether it does not answer the reporting node.
     pub is_failing: bool,
+    /// Whether its operator has set `cluster-replica-no-failover`.
+    pub is_barred: bool,
     /// The slots that it serves, as far as the reporting node knows.
     pub slots: SlotSet,
     /// The epoch of its claim on these slots: the highest one wins.

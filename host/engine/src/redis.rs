@@ -6,7 +6,9 @@
 //! ([`migrate`], [`carry`]).
 
 mod carry;
+mod hold;
 mod migrate;
+mod probe;
 mod promote;
 mod topology;
 mod view;
@@ -18,11 +20,11 @@ use redis::{FromRedisValue, Pipeline};
 
 use self::view::View;
 use crate::engine::Engine;
-use crate::info::{field, number, replication};
-use crate::link::{Links, command};
+use crate::info::{field, number};
+use crate::link::{self, Links, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
-use crate::names::NodeId;
-use crate::node::{Access, Fitness, NodeError, Peer, Probe, SlotStatistics, Standing, Statistics};
+use crate::names::{NodeAddr, NodeId};
+use crate::node::{Access, Fitness, NodeError, Peer, Probe, SlotStatistics, Statistics};
 use crate::slots::{SLOTS, SlotSet};
 use crate::topology::{Pushed, Topology};
 
@@ -86,25 +88,42 @@ impl Engine for Redis {
     }
 
     async fn probe(&self, node: &Access) -> Result<Probe, NodeError> {
-        let mut commands = Pipeline::new();
-        commands.cmd("CLUSTER").arg("MYID");
-        commands.cmd("INFO").arg("replication");
-        commands.cmd("INFO").arg("persistence");
-        let answers = self.links.ask_all(node, &commands).await;
-        let (id, info, persistence): (String, String, String) = answers.map_err(stranger)?;
-        // Valkey answers while it loads its data, and then reports that it is a master.
-        if field(&persistence, "loading") == Some("1") {
-            return Err(NodeError::Loading);
+        self.read_state(node).await
+    }
+
+    async fn has_ended(&self, addr: &NodeAddr) -> bool {
+        link::has_ended(addr).await
+    }
+
+    async fn hangs_up(&self, addr: &NodeAddr) {
+        link::hangs_up(addr).await;
+    }
+
+    async fn risks(&self, node: &Access) -> Result<Vec<String>, NodeError> {
+        let info: String = self.ask(node, &["INFO", "persistence"]).await?;
+        if field(&info, "aof_enabled") == Some("1") {
+            return Ok(vec![]);
         }
-        let replication = replication(&info)?;
-        Ok(Probe {
-            id: id.parse().ok(),
-            standing: Standing::Gossip,
-            role: replication.role,
-            is_linked: replication.is_linked,
-            last_contact_s: replication.last_contact_s,
-            sequence: replication.sequence,
-        })
+        let returns = match self.links.setting(node, "save").await?.as_deref() {
+            Some("") => "empty",
+            _ => "with its last snapshot",
+        };
+        Ok(vec![format!(
+            "`appendonly` is off, so a master that crashes returns {returns}, and its replicas copy that \
+             unless Portolan is quicker: switch it on"
+        )])
+    }
+
+    async fn hold(&self, node: &Access) -> Result<(), NodeError> {
+        self.spoil_password(node).await
+    }
+
+    async fn release(&self, node: &Access, _: &Topology) -> Result<(), NodeError> {
+        self.restore_password(node).await
+    }
+
+    async fn take_over(&self, node: &Access) -> Result<(), NodeError> {
+        self.seize(node).await.map(drop)
     }
 
     async fn peers(&self, node: &Access) -> Result<Vec<Peer>, NodeError> {
@@ -167,6 +186,7 @@ impl Engine for Redis {
     }
 
     async fn reset(&self, node: &Access) -> Result<(), NodeError> {
+        self.restore_password(node).await?;
         self.tell(node, &["CLUSTER", "RESET"]).await
     }
 }

@@ -52,6 +52,8 @@ pub struct Past {
     pub synced_at: u64,
     /// Whether it got a topology from outside Portolan: then its version says nothing.
     pub was_misled: bool,
+    /// Where its history left the shard's, if it came back as the master with less data.
+    pub shared_up_to: Option<u64>,
     /// Whether it is already noted that the replica may have writes that its shard does not have.
     pub is_noted: bool,
 }

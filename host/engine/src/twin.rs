@@ -47,7 +47,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// A network of nodes in memory.
 pub struct Twin {
     world: Mutex<World>,
-    /// Wakes the calls to hung nodes.
+    /// Wakes the calls that wait for a node to answer again, or to end.
     released: Notify,
     patience: Duration,
 }
@@ -81,6 +81,7 @@ impl Twin {
     /// Stops a node at once. Its data and its topology stay; connections are refused.
     pub fn kill(&self, node: &NodeAddr) {
         self.turn(node, Mood::Down);
+        self.released.notify_waiters();
     }
 
     /// Restarts a node, running or killed. It keeps its topology, and forgets its migrations.

@@ -23,7 +23,7 @@ use portolan_kv::Kv;
 use portolan_nameserver::{LocalProviders, Nameserver};
 use portolan_plugins::PluginTrust;
 use portolan_sandbox::{Plugins, Sandbox, SandboxOptions, Signers};
-use portolan_shards::Shards;
+use portolan_shards::{Controller, Shards};
 use portolan_steering::{PluginProviders, Ports, Steering};
 use prometheus::Registry;
 use tokio::net::TcpListener;
@@ -128,7 +128,7 @@ impl Daemon {
         parts.spawn(Arc::clone(&access).run(stop.clone()));
         parts.spawn_on(Arc::clone(&state.kv).run(stop.clone()), &store);
         parts.spawn(Arc::clone(&state.steering).run(stop.clone()));
-        parts.spawn(Arc::clone(&state.shards).run(stop.clone()));
+        parts.spawn(Controller::new(Arc::clone(&state.shards)).run(member.clone(), stop.clone()));
         parts.spawn(Arc::clone(&state.keyring).run(stop.clone()));
         parts.spawn(Arc::clone(&state.backups).run(stop.clone()));
         parts.spawn(Arc::clone(&state.plugins).run(stop.clone()));

@@ -37,6 +37,16 @@ pub enum EventKind {
     Plan,
     /// Automatic balancing of a cluster failed.
     PlanFailed,
+    /// Acknowledged writes are lost; the text counts them.
+    WritesLost,
+    /// A node was added to a shard.
+    NodeAdded,
+    /// A node was removed from its shard.
+    NodeRemoved,
+    /// A shard was added.
+    ShardAdded,
+    /// A shard was removed.
+    ShardRemoved,
 }
 
 impl EventKind {
@@ -50,7 +60,19 @@ impl EventKind {
                 | Self::FailoverRefused
                 | Self::MigrationFailed
                 | Self::PlanFailed
+                | Self::WritesLost
         )
+    }
+
+    /// The nearest kind that members of the first release can read.
+    pub(crate) fn in_first_release(self) -> Self {
+        match self {
+            Self::WritesLost => Self::Conflict,
+            Self::NodeAdded | Self::NodeRemoved | Self::ShardAdded | Self::ShardRemoved => {
+                Self::TopologyPushed
+            }
+            kind => kind,
+        }
     }
 }
 
@@ -63,6 +85,12 @@ impl fmt::Display for EventKind {
 
 /// An event that is not stored yet.
 pub(crate) type NewEvent = (EventKind, String);
+
+/// The event that counts lost writes. `amount` is such as "at least 12 writes".
+pub(crate) fn writes_lost(index: usize, amount: &str, cause: &str) -> NewEvent {
+    let text = format!("shard {index} has lost {amount}: {cause}");
+    (EventKind::WritesLost, text)
+}
 
 /// One event of a cluster.
 pub type Event = JournalEvent<EventKind>;

@@ -6,7 +6,7 @@
 //! | `cluster/<namespace>/<cluster>` | [`Cluster`](crate::Cluster): its desired topology |
 //! | `events/<namespace>/<cluster>` | [`Journal`](portolan_consensus::Journal): its events |
 //! | `migrations/<namespace>/<cluster>` | [`Migrations`](crate::migration::Migrations): its queue |
-//! | `reached/<namespace>/<cluster>` | the last known sequence numbers of its masters |
+//! | `reached/<namespace>/<cluster>` | the last known sequence numbers and processes of its masters |
 //! | `plans/<namespace>/<cluster>` | [`Plans`](crate::plans::Plans): the proposals of policies |
 //! | `address/<host:port>`, `node/<id>` | [`Owner`](crate::model::Owner): the cluster that has it |
 

@@ -5,8 +5,9 @@
 //! to it is a pure function of the model, and is committed before any node learns of it. An engine
 //! ([`portolan_engine`]) talks to the nodes, and a policy ([`Policies`]) proposes which slots to move.
 //!
-//! [`Shards`] is the interface for the API. [`Shards::run`] is the background work of the leader: it probes
-//! all nodes, repairs their topology, replaces masters, carries out migrations, and balances clusters.
+//! [`Shards`] is the service that answers requests. [`Controller`] is the background work of the leader: it probes
+//! all nodes, repairs their topology, replaces masters, carries out migrations, and balances clusters. Both use
+//! `store` for the documents, which a [`Group`] replicates, and `nodes` for the servers.
 //!
 //! The crate depends on the engines, the store (`portolan-consensus`) and the plugin host
 //! (`portolan-sandbox`), but not on the DNS side. A DNS service that follows a cluster uses the port
@@ -18,31 +19,40 @@ mod automatic;
 mod control;
 mod error;
 mod events;
+mod group;
 mod keys;
 mod meter;
 mod migration;
 mod model;
 mod names;
+mod nodes;
 mod options;
 mod plans;
 mod policy;
+mod probed;
 mod secrets;
 mod service;
 mod shards;
+mod store;
 mod views;
 
 pub use automatic::{Automatic, Hours};
+pub use control::Controller;
 pub use error::ShardsError;
 pub use events::{Event, EventKind};
+pub use group::{Group, Votes};
 pub use migration::{Job, JobState, JobView};
-pub use model::{Cluster, Node, Shard, Traits};
-pub use names::Name;
+pub use model::{Cluster, Loss, Node, Shard, Traits};
+pub use names::{Name, Place};
+pub use nodes::Push;
 pub use options::{ClusterSettings, MaxLag, ShardsOptions};
 pub use plans::{Explanation, Plan, PlanState, PlanView, PlannedMove, RejectedMove, Request};
 pub use policy::{NoPolicies, Policies, PolicyFailure};
 pub use portolan_sandbox::migration::{Budget, Trigger};
 pub use secrets::SEALED;
-pub use service::{ClusterStatus, JobAction, NewCluster, NewNodes, Push};
+pub use service::{
+    ClusterStatus, FailoverRequest, JobAction, MigrationRequest, NewCluster, NewNodes,
+};
 pub use shards::Shards;
 pub use views::{
     ClusterView, Link, MovingSlots, NodeStatus, NodeView, Replication, Report, ShardView,

@@ -99,6 +99,9 @@ pub struct Job {
     /// target.
     #[serde(default)]
     pub(crate) was_there: bool,
+    /// Whether it starts although no replica of the target follows its master.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
 impl Job {
@@ -117,6 +120,19 @@ impl Job {
         self.state.is_under_way() && now_ms.saturating_sub(since) > SLOW_MS
     }
 
+    /// The places of the shards between which its keys are moving; none once the slots have their new owner.
+    pub(crate) fn ends(&self, cluster: &Cluster) -> Option<(usize, usize)> {
+        let to = cluster.index_of(self.target)?;
+        let rest = cluster.still_to_go(self.slots, to);
+        Some((cluster.owner(*rest.ranges().first()?)?, to))
+    }
+
+    /// Whether its slots come from a shard or go to it.
+    pub(crate) fn concerns(&self, cluster: &Cluster, index: usize) -> bool {
+        let from = self.ends(cluster).map(|(from, _)| from);
+        from == Some(index) || cluster.index_of(self.target) == Some(index)
+    }
+
     /// Records its progress.
     pub(crate) fn progressed(&mut self, keys: Option<u64>, bytes_left: Option<u64>) {
         if let Some(keys) = keys {
@@ -126,12 +142,12 @@ impl Job {
     }
 
     /// Records a failure: another attempt follows later, or none.
-    pub(crate) fn failed(&mut self, reason: String) {
+    pub(crate) fn failed(&mut self, reason: String, now_ms: u64) {
         self.attempts += 1;
         self.reason = Some(reason);
         if self.attempts < MAX_ATTEMPTS {
             self.state = JobState::Queued;
-            self.not_before_ms = now_ms() + (BACKOFF_MS << self.attempts.min(10));
+            self.not_before_ms = now_ms + (BACKOFF_MS << self.attempts.min(10));
         } else {
             self.state = JobState::Failed;
         }
@@ -258,6 +274,7 @@ impl Migrations {
             not_before_ms: 0,
             source: None,
             was_there: false,
+            force: false,
         }
     }
 
@@ -386,7 +403,7 @@ mod tests {
         for attempt in 1..=MAX_ATTEMPTS {
             assert!(queue.current(u64::MAX).is_some());
             let job = queue.get_mut(first).unwrap();
-            job.failed("no luck".into());
+            job.failed("no luck".into(), now_ms());
             assert_eq!(job.attempts, attempt);
             assert!(queue.current(now_ms()).is_none(), "not at once");
         }

@@ -45,6 +45,12 @@ pub struct Node {
     /// The version of its topology, if it is higher than the cluster's: then it came from outside Portolan.
     #[serde(default)]
     pub version_ahead: Option<u64>,
+    /// Where its history left the shard's, if it was replaced as the master because it came back with less data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shared_up_to: Option<u64>,
+    /// Whether a migration keeps it from persisting its topology, although its operator has it do that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_volatile: bool,
 }
 
 /// The value for nodes that were stored before this field existed.
@@ -67,6 +73,8 @@ impl Node {
             has_synced: false,
             synced_at: 0,
             version_ahead: None,
+            shared_up_to: None,
+            is_volatile: false,
         }
     }
 }
@@ -117,6 +125,59 @@ pub struct Shard {
     /// The points at which another node became its master.
     #[serde(default)]
     pub(crate) forks: Forks,
+    /// The failover for which its master is fenced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) handover: Option<Handover>,
+    /// What its master has lost, until an operator accepts that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<Loss>,
+}
+
+/// A failover from a master that answers. The master alone gets a topology in which its successor owns its slots, so
+/// it takes no more writes and still feeds its replicas. Whoever sees the successor catch up completes the failover,
+/// and any leader gives the slots back if that takes too long.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Handover {
+    /// The successor.
+    pub(crate) to: NodeId,
+    /// The master is fenced once it has this version.
+    pub(crate) version: u64,
+    /// How long the successor may take to catch up.
+    pub(crate) timeout_ms: u64,
+    /// Why, as the end of the event's sentence.
+    pub(crate) reason: String,
+}
+
+/// Acknowledged writes that a shard's master no longer has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Loss {
+    /// How many, at least.
+    pub count: u64,
+    /// What is counted: `writes`, `bytes` or `keys`.
+    pub unit: String,
+    /// What happened.
+    pub reason: String,
+    /// A replica that still has them. It is kept from its master, and a failover brings them back.
+    pub kept_by: Option<NodeAddr>,
+    /// Whether an operator has accepted it. The leader then removes it.
+    pub is_accepted: bool,
+}
+
+impl Loss {
+    pub(crate) fn new(count: u64, unit: &str, reason: String) -> Self {
+        Self {
+            count,
+            unit: unit.to_owned(),
+            reason,
+            kept_by: None,
+            is_accepted: false,
+        }
+    }
+
+    /// Such as "at least 12 writes".
+    pub fn amount(&self) -> String {
+        format!("at least {} {}", self.count, self.unit)
+    }
 }
 
 impl Shard {

@@ -60,7 +60,7 @@ impl fmt::Display for Name {
 }
 
 /// A namespace and a cluster in it.
-pub(crate) type Place = (Name, Name);
+pub type Place = (Name, Name);
 
 #[cfg(test)]
 mod tests {

@@ -1,14 +1,17 @@
 //! The passwords of nodes. They are sealed with the cluster key in the store, and in plain text only on the
 //! way to a node.
 
+use std::sync::Arc;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use portolan_consensus::{ClusterKey, Member, Space};
+use portolan_consensus::{ClusterKey, Space};
 use portolan_engine::{Access, NodeId};
 use portolan_keyring::{Sealed, SealedDocuments};
 use zeroize::Zeroizing;
 
 use crate::error::ShardsError;
+use crate::group::Group;
 use crate::keys;
 use crate::model::{Cluster, Node};
 
@@ -17,11 +20,11 @@ pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<Cluster>()];
 
 /// Seals and opens passwords.
 #[derive(Clone)]
-pub(crate) struct Secrets(Member);
+pub(crate) struct Secrets(Arc<dyn Group>);
 
 impl Secrets {
-    pub(crate) fn new(member: Member) -> Self {
-        Self(member)
+    pub(crate) fn new(group: Arc<dyn Group>) -> Self {
+        Self(group)
     }
 
     /// Seals a node's password; none for an empty one.
@@ -61,7 +64,7 @@ impl Secrets {
     }
 
     fn key(&self) -> Result<ClusterKey, ShardsError> {
-        self.0.cluster_key().ok_or_else(|| {
+        self.0.key().ok_or_else(|| {
             ShardsError::Secret("this member has no cluster key yet: it belongs to no group".into())
         })
     }

@@ -3,24 +3,25 @@
 mod clusters;
 mod failover;
 mod fitness;
+mod handover;
 mod history;
 mod import;
 mod members;
 mod migrations;
 mod namespaces;
 mod plans;
-mod push;
 mod settings;
 mod status;
 mod trial;
 
 pub use clusters::{NewCluster, NewNodes};
-pub use migrations::JobAction;
-pub use push::Push;
+pub use failover::FailoverRequest;
+pub use migrations::{JobAction, MigrationRequest};
 pub use status::ClusterStatus;
 
 use crate::error::ShardsError;
 use crate::names::Name;
+use crate::nodes::Push;
 
 fn parse_name(text: &str, what: &str) -> Result<Name, ShardsError> {
     text.parse().map_err(ShardsError::bad_name(what))

@@ -1,36 +1,30 @@
-//! Sharded clusters on this member: what API requests and background work share.
+//! The service that answers requests about sharded clusters.
 
 use std::sync::Arc;
 
-use portolan_consensus::documents::{Documents, Stored};
-use portolan_consensus::{Consistency, Member, Space};
+use portolan_consensus::Member;
 use portolan_engine::Engines;
 use prometheus::Registry;
 
-use crate::error::ShardsError;
-use crate::keys;
+use crate::group::Group;
 use crate::meter::Meter;
 use crate::model::Cluster;
-use crate::names::Name;
+use crate::nodes::Nodes;
 use crate::options::ShardsOptions;
 use crate::policy::Policies;
-use crate::secrets::Secrets;
+use crate::store::ClusterStore;
 
-/// Sharded clusters on this member. All state is in the store.
+/// Answers requests about sharded clusters, on any member. All state is in the store.
 pub struct Shards {
-    pub(crate) member: Member,
-    pub(crate) documents: Documents,
-    pub(crate) secrets: Secrets,
-    pub(crate) engines: Engines,
+    pub(crate) store: ClusterStore,
+    pub(crate) nodes: Nodes,
     pub(crate) policies: Arc<dyn Policies>,
-    pub(crate) options: ShardsOptions,
-    pub(crate) meter: Meter,
 }
 
 impl Shards {
     /// Sharded clusters in the store of `member`. Their nodes are reached through `engines`, and `policies`
-    /// make their plans. [`Shards::run`] starts the background work; without it, clusters can still be read
-    /// and changed.
+    /// make their plans. A [`Controller`](crate::Controller) does the background work; without one, clusters can
+    /// still be read and changed.
     ///
     /// # Errors
     /// If `registry` already has metrics with these names.
@@ -41,34 +35,32 @@ impl Shards {
         options: ShardsOptions,
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
+        Self::in_group(Arc::new(member), engines, policies, options, registry)
+    }
+
+    /// As [`Shards::new`], in any group: a simulation has one in memory.
+    ///
+    /// # Errors
+    /// If `registry` already has metrics with these names.
+    pub fn in_group(
+        group: Arc<dyn Group>,
+        engines: Engines,
+        policies: Arc<dyn Policies>,
+        options: ShardsOptions,
+        registry: &Registry,
+    ) -> Result<Arc<Self>, prometheus::Error> {
+        let store = ClusterStore::new(group, Meter::new(registry)?);
         Ok(Arc::new(Self {
-            meter: Meter::new(registry)?,
-            documents: Documents::new(member.clone(), Space::Shards),
-            secrets: Secrets::new(member.clone()),
-            member,
-            engines,
+            nodes: Nodes::new(store.clone(), engines, options),
+            store,
             policies,
-            options,
         }))
     }
 
-    /// A cluster, read linearizably.
-    ///
-    /// # Errors
-    /// [`ShardsError::NotFound`].
-    pub(crate) async fn load(
-        &self,
-        namespace: &Name,
-        cluster: &Name,
-    ) -> Result<Stored<Cluster>, ShardsError> {
-        self.documents
-            .load(
-                &keys::cluster(namespace, cluster),
-                Consistency::Linearizable,
-            )
-            .await?
-            .ok_or_else(|| {
-                ShardsError::NotFound(format!("cluster {cluster} in namespace {namespace}"))
-            })
+    /// Probes all nodes of a cluster once, and returns how many answered. For benchmarks.
+    #[doc(hidden)]
+    pub async fn probe_round(&self, cluster: &Cluster) -> usize {
+        let seen = self.nodes.probe_all(cluster).await;
+        seen.iter().filter(|seen| seen.is_ok()).count()
     }
 }

@@ -7,7 +7,8 @@ use zeroize::Zeroizing;
 
 use crate::error::ShardsError;
 use crate::migration::Job;
-use crate::model::{Cluster, Node, Shard, Traits};
+use crate::model::{Cluster, Loss, Node, Shard, Traits};
+use crate::probed::ProbedShard;
 use crate::secrets::Secrets;
 
 /// A cluster.
@@ -21,6 +22,9 @@ pub struct ClusterView {
     pub engine: EngineKind,
     /// The shards. The API addresses them by their place in this list.
     pub shards: Vec<ShardView>,
+    /// The settings of its nodes that invite the loss of data, if their state was requested.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A shard.
@@ -41,6 +45,12 @@ pub struct ShardView {
     /// What the operator says of it.
     #[serde(flatten)]
     pub traits: Traits,
+    /// The acknowledged writes that its master has lost, until an operator accepts that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub loss: Option<Loss>,
+    /// Why it takes no writes although its master answers, if the state of its nodes was requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unwritable: Option<String>,
 }
 
 /// Slots in a migration: -1 for none, a number for one slot, text for a range.
@@ -95,7 +105,7 @@ pub enum NodeStatus {
     Behind(Report),
     /// It is reading its data from disk.
     Loading,
-    /// It answers with an error.
+    /// It answers with an error, or is a master that refuses writes.
     Refusing {
         /// The error.
         reason: String,
@@ -157,6 +167,10 @@ impl NodeStatus {
                 };
             }
         };
+        if let (Role::Master, Some(error)) = (probe.role, probe.write_error) {
+            let reason = error.reason;
+            return Self::Refusing { reason };
+        }
         let replication = (probe.role == Role::Slave).then(|| Replication {
             link: match probe.is_linked {
                 true => Link::Up,
@@ -201,6 +215,7 @@ impl ClusterView {
             shards: shards
                 .map(|shard| ShardView::of(shard, reveal))
                 .collect::<Result<_, _>>()?,
+            warnings: vec![],
         };
         if let Some(job) = moving
             && let (Some(from), Some(to)) = (cluster.owner(job.slots), cluster.index_of(job.target))
@@ -227,7 +242,33 @@ impl ShardView {
             import_slot: MovingSlots(None),
             id: shard.id,
             traits: shard.traits.clone(),
+            loss: shard.loss.clone().filter(|loss| !loss.is_accepted),
+            unwritable: None,
         })
+    }
+
+    /// Adds the current state of its nodes.
+    pub(crate) fn add_status(&mut self, shard: ProbedShard<'_>) {
+        let master = shard
+            .master()
+            .and_then(|(node, seen)| Some((node, seen.as_ref().ok()?)));
+        let sequence = master.map(|(_, probe)| probe.sequence);
+        for (view, (node, seen)) in self.nodes.iter_mut().zip(shard.nodes()) {
+            view.status = Some(NodeStatus::of(node, seen.clone(), sequence));
+        }
+        let serving = master.filter(|_| !shard.shard.slots.is_empty());
+        self.unwritable = serving.and_then(|(node, probe)| {
+            let state = match &probe.write_error {
+                _ if probe.standing == Standing::Outside => "has no topology".to_owned(),
+                _ if probe.role == Role::Slave => "is still a replica".to_owned(),
+                _ if probe.is_cluster_down => {
+                    "answers CLUSTERDOWN: it does not reach the masters of all slots".to_owned()
+                }
+                Some(error) => format!("refuses them: {}", error.reason),
+                None => return None,
+            };
+            Some(format!("its master {} {state}", node.addr))
+        });
     }
 }
 
@@ -260,12 +301,9 @@ mod tests {
     fn a_replica_that_does_not_hear_from_its_master_is_not_up() {
         let says = |role, is_linked| {
             Ok(Probe {
-                id: None,
-                standing: Standing::Gossip,
-                role,
                 is_linked,
                 last_contact_s: is_linked.then_some(1),
-                sequence: 90,
+                ..Probe::new(Standing::Gossip, role, 90)
             })
         };
         let mut node = cluster(1, 2).shards[0].nodes[1].clone();

@@ -10,7 +10,9 @@ use portolan_consensus::documents::decode;
 use portolan_consensus::{Space, testing};
 use portolan_engine::twin::Twin;
 use portolan_engine::{Engines, NodeAddr};
-use portolan_shards::{Cluster, NewCluster, NewNodes, NoPolicies, Shards, ShardsOptions};
+use portolan_shards::{
+    Cluster, Controller, NewCluster, NewNodes, NoPolicies, Shards, ShardsOptions,
+};
 use portolan_tests::PATIENCE;
 use prometheus::Registry;
 use tempfile::TempDir;
@@ -60,7 +62,7 @@ pub(super) async fn measure(directory: &Path) -> [Plot; 2] {
             pairs.push([0, 1].map(|at| cluster.shards[0].nodes[at].addr.clone()));
         }
         let stop = CancellationToken::new();
-        let control = tokio::spawn(shards.run(stop.clone()));
+        let control = tokio::spawn(Controller::new(shards).run(member.clone(), stop.clone()));
         sleep(SETTLE).await;
         cost.add("the leader and the twins", percent_of_a_core().await);
 

@@ -28,7 +28,9 @@ fn clusters() -> Vec<Route> {
             .get(shards::namespaces, "List namespaces")
             .post(shards::create_namespace, "Create a namespace")
             .example(json!({"namespace": "shop"})),
-        at("/{namespace}").delete(shards::delete_namespace, "Delete a namespace"),
+        at("/{namespace}")
+            .get(shards::namespace, "Check that a namespace exists")
+            .delete(shards::delete_namespace, "Delete a namespace"),
         at("/{namespace}/clusters")
             .get(shards::clusters, "List clusters")
             .post(shards::create_cluster, "Create a cluster")

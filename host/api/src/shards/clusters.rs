@@ -23,8 +23,12 @@ pub(crate) struct NamespaceBody {
 pub(crate) struct ClusterBody {
     name: String,
     nodes: Vec<String>,
+    /// Nodes per shard, the master included.
     #[serde(default)]
     replicas: usize,
+    /// The name that kvctl uses for `replicas`.
+    #[serde(default)]
+    replica: usize,
     /// If left out, the default user.
     #[serde(default)]
     username: String,
@@ -68,6 +72,15 @@ pub(crate) async fn namespaces(State(state): Shared) -> Result<Data<Namespaces>,
     Ok(data(Namespaces { namespaces }))
 }
 
+/// `GET /api/v1/namespaces/{namespace}`
+pub(crate) async fn namespace(
+    State(state): Shared,
+    Names(namespace): Names,
+) -> Result<Data, ApiError> {
+    state.shards.check_namespace(&namespace).await?;
+    Ok(done(None))
+}
+
 /// `DELETE /api/v1/namespaces/{namespace}`
 pub(crate) async fn delete_namespace(
     State(state): Shared,
@@ -83,6 +96,10 @@ pub(crate) async fn create_cluster(
     Names(namespace): Names,
     Body(body): Body<ClusterBody>,
 ) -> Result<Made, ApiError> {
+    if body.replica != body.replicas && body.replica.min(body.replicas) > 0 {
+        let text = "it is another name for `replicas`, and they differ: give one of them";
+        return Err(as_400(ApiError::invalid(text).at("replica")));
+    }
     let wanted = NewCluster {
         name: body.name,
         nodes: NewNodes {
@@ -90,7 +107,7 @@ pub(crate) async fn create_cluster(
             username: body.username,
             password: body.password,
         },
-        replicas: body.replicas,
+        replicas: body.replicas.max(body.replica),
         engine: body.engine,
     };
     let pushed = state.shards.create_cluster(&namespace, wanted).await?;

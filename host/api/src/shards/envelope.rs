@@ -76,6 +76,9 @@ pub(super) fn done(pushed: Option<Push>) -> Data {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodesBody {
+    /// kvctl repeats the cluster's name here. The path says which cluster it is, and shards have no names.
+    #[serde(default, rename = "name")]
+    _name: String,
     nodes: Vec<String>,
     /// If left out, the default user.
     #[serde(default)]

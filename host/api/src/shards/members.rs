@@ -2,7 +2,7 @@
 
 use axum::extract::{Request, State};
 use portolan_engine::{NodeId, Role};
-use portolan_shards::NewNodes;
+use portolan_shards::{FailoverRequest, NewNodes};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -153,6 +153,19 @@ pub(crate) struct FailoverBody {
     /// Empty for the replica with the most recent data.
     preferred_node_id: String,
     force: bool,
+    options: Option<FailoverOptions>,
+}
+
+/// The options of kvrocks-controller.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct FailoverOptions {
+    /// Gives up the writes that the replica has not got after `sync_timeout_ms`, instead of changing nothing.
+    force_on_timeout: bool,
+    /// How long the replica may take to catch up: at most 60000, and 0 for 1000.
+    sync_timeout_ms: u64,
+    /// How long a Kvrocks master that can pause lets its clients wait: at most 60000, and 0 for 5000.
+    pause_timeout_ms: u64,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -173,10 +186,17 @@ pub(crate) async fn failover(
     } else {
         json::parse(&bytes, "").map_err(as_400)?
     };
-    let preferred = Some(body.preferred_node_id.as_str()).filter(|id| !id.is_empty());
+    let options = body.options.unwrap_or_default();
+    let request = FailoverRequest {
+        preferred: Some(body.preferred_node_id).filter(|id| !id.is_empty()),
+        force: body.force,
+        force_on_timeout: options.force_on_timeout,
+        sync_timeout_ms: options.sync_timeout_ms,
+        pause_timeout_ms: options.pause_timeout_ms,
+    };
     let (new_master_id, pushed) = state
         .shards
-        .fail_over(&namespace, &cluster, shard, preferred, body.force)
+        .fail_over(&namespace, &cluster, shard, &request)
         .await?;
     let data = NewMaster { new_master_id };
     Ok(json::Json(Envelope {

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use portolan_engine::parse_ranges;
-use portolan_shards::JobAction;
+use portolan_shards::{JobAction, MigrationRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,12 @@ pub(crate) struct MigrateBody {
     slot: NumberOrText,
     #[serde(default)]
     slot_only: BoolOrText,
+    /// The name that kvctl uses for `slot_only`.
+    #[serde(default, rename = "slotOnly")]
+    slot_only_of_kvctl: BoolOrText,
+    /// Migrates although no replica of the target follows its master.
+    #[serde(default)]
+    force: bool,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -46,6 +52,12 @@ enum Truth {
     False,
 }
 
+impl BoolOrText {
+    fn is_true(&self) -> bool {
+        matches!(self, Self::Bool(true) | Self::Text(Truth::True))
+    }
+}
+
 impl Default for BoolOrText {
     fn default() -> Self {
         Self::Bool(false)
@@ -70,13 +82,14 @@ pub(crate) async fn migrate(
     };
     let ranges = parse_ranges(&text)
         .map_err(|error| as_400(ApiError::invalid(error.to_string()).at("slot")))?;
-    let slot_only = matches!(
-        body.slot_only,
-        BoolOrText::Bool(true) | BoolOrText::Text(Truth::True)
-    );
+    let request = MigrationRequest {
+        target: body.target,
+        slot_only: body.slot_only.is_true() || body.slot_only_of_kvctl.is_true(),
+        force: body.force,
+    };
     let migrations = state
         .shards
-        .migrate_slots(&namespace, &cluster, &ranges, body.target, slot_only)
+        .migrate_slots(&namespace, &cluster, &ranges, request)
         .await?;
     let queued = Queued {
         data: "ok",

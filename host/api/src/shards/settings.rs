@@ -88,6 +88,8 @@ pub(crate) struct TraitsBody {
     zone: Option<Option<String>>,
     labels: Option<BTreeMap<String, String>>,
     draining: Option<bool>,
+    /// Accepts that the shard has lost writes: it is no longer trouble, and its replicas copy its master as it is.
+    accept_loss: bool,
 }
 
 /// Distinguishes `null` from a missing field.
@@ -101,6 +103,12 @@ pub(crate) async fn change_shard(
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Body(body): Body<TraitsBody>,
 ) -> Result<Data<ShardTraits>, ApiError> {
+    if body.accept_loss {
+        state
+            .shards
+            .accept_loss(&namespace, &cluster, shard)
+            .await?;
+    }
     let traits = state
         .shards
         .change_traits(&namespace, &cluster, shard, |traits| {

@@ -1,7 +1,7 @@
 //! Sharded clusters: nodes, their data and their topology, and migrations.
 
 use portolan_engine::Role;
-use portolan_shards::{ClusterStatus, JobState, JobView, NodeStatus, NodeView};
+use portolan_shards::{ClusterStatus, JobState, JobView, Link, NodeStatus, NodeView, ShardView};
 
 use super::{Kind, Trouble};
 
@@ -11,10 +11,21 @@ const STALLED_MINUTES: u64 = 5;
 /// What is wrong with a cluster.
 pub(crate) fn troubles(cluster: &ClusterStatus) -> Vec<Trouble> {
     let ClusterStatus { name, view, jobs } = cluster;
-    let nodes = view.shards.iter().flat_map(|shard| &shard.nodes);
-    let nodes = nodes.flat_map(|node| {
+    let shards = view.shards.iter().enumerate().flat_map(|(index, shard)| {
+        let found = [lost(name, index, shard), unwritable(index, shard)];
+        found
+            .into_iter()
+            .flatten()
+            .map(move |found| (format!("shard {index}"), found))
+    });
+    let nodes = view
+        .shards
+        .iter()
+        .flat_map(|shard| shard.nodes.iter().map(move |node| (shard, node)));
+    let nodes = nodes.flat_map(|(shard, node)| {
+        let is_told = node.role == Role::Master && shard.unwritable.is_some();
         let found = [
-            down(node),
+            down(node).filter(|_| !is_told),
             behind(node),
             node.needs_resync.then(|| needs_resync(node)),
             ahead(node, view.version),
@@ -26,11 +37,33 @@ pub(crate) fn troubles(cluster: &ClusterStatus) -> Vec<Trouble> {
         let part = format!("migration {}", view.job.id);
         Some((part, migration(view)?))
     });
-    let troubles = nodes.chain(jobs).map(|(part, (kind, text))| {
+    let troubles = shards.chain(nodes).chain(jobs).map(|(part, (kind, text))| {
         let subject = format!("{name} {part}");
         Trouble::new(kind, subject, format!("cluster {name}: {text}"))
     });
     troubles.collect()
+}
+
+fn lost(cluster: &str, index: usize, shard: &ShardView) -> Option<(Kind, String)> {
+    let loss = shard.loss.as_ref()?;
+    let remedy = match &loss.kept_by {
+        Some(replica) => format!("{replica} still has them: fail over to it, or give them up"),
+        None => "restore them from a backup, then clear this".to_owned(),
+    };
+    let text = format!(
+        "shard {index} has lost {}: {}; {remedy} with `portolan shard set {cluster} {index} --accept-loss`",
+        loss.amount(),
+        loss.reason
+    );
+    Some((Kind::WritesLost, text))
+}
+
+fn unwritable(index: usize, shard: &ShardView) -> Option<(Kind, String)> {
+    let text = format!(
+        "shard {index} takes no writes: {}",
+        shard.unwritable.as_ref()?
+    );
+    Some((Kind::ShardUnwritable, text))
 }
 
 fn down(node: &NodeView) -> Option<(Kind, String)> {
@@ -49,20 +82,22 @@ fn down(node: &NodeView) -> Option<(Kind, String)> {
 }
 
 fn behind(node: &NodeView) -> Option<(Kind, String)> {
-    let Some(NodeStatus::Behind(_)) = node.status else {
+    let Some(NodeStatus::Behind(report)) = &node.status else {
         return None;
     };
-    let text = format!(
-        "the replica {} does not hear from its master, or has not copied all of its data yet",
-        node.addr
-    );
+    let state = match report.replication.as_ref().map(|it| it.link) {
+        Some(Link::Up) if node.needs_resync => return None,
+        Some(Link::Up) => "has not copied all of its master's data yet",
+        _ => "does not hear from its master",
+    };
+    let text = format!("the replica {} {state}", node.addr);
     Some((Kind::ReplicaBehind, text))
 }
 
 fn needs_resync(node: &NodeView) -> (Kind, String) {
     let text = format!(
         "{} may hold writes that its master does not have, and cannot become the master until it is \
-         resynchronised; the cluster's events say how",
+         resynchronised; that follows by itself once its master is stable and no loss waits to be accepted",
         node.addr
     );
     (Kind::NeedsResync, text)
@@ -160,6 +195,8 @@ mod tests {
             import_slot: MovingSlots(None),
             id: 1,
             traits: Traits::default(),
+            loss: None,
+            unwritable: None,
         };
         let cluster = ClusterStatus {
             name: "ns/c".into(),
@@ -168,6 +205,7 @@ mod tests {
                 version: 4,
                 engine: EngineKind::Kvrocks,
                 shards: vec![shard],
+                warnings: vec![],
             },
             jobs,
         };

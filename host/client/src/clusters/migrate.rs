@@ -37,6 +37,9 @@ struct Start {
     /// Move only the ownership of the slots, and leave their keys where they are
     #[arg(long)]
     slot_only: bool,
+    /// Migrate although no replica of the target follows its master, so that the keys have one copy
+    #[arg(long)]
+    force: bool,
     /// Wait for the end and show the progress; the migration goes on if you interrupt the wait
     #[arg(long)]
     wait: bool,
@@ -102,7 +105,11 @@ impl Run for Start {
             cluster, slots, to, ..
         } = &self;
         let path = format!("{}/migrate", cluster.path());
-        let body = json!({"target": to, "slot": slots.0, "slot_only": self.slot_only});
+        let mut body = json!({"target": to, "slot": slots.0, "slot_only": self.slot_only});
+        // Older servers refuse the field.
+        if self.force {
+            body["force"] = true.into();
+        }
         let answer = session.api.post(&path, &body).await?;
         if self.wait {
             return progress::wait(session, cluster, answer.migrations()).await;

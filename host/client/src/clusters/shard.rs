@@ -46,7 +46,7 @@ pub enum ShardCommand {
         /// The shard's index in the cluster, from 0
         index: usize,
     },
-    /// Set the attributes of a shard that policies use for rebalancing
+    /// Set the attributes of a shard that policies use for rebalancing, or accept a loss
     Set {
         /// The cluster
         #[arg(value_name = "NS/NAME")]
@@ -78,6 +78,10 @@ pub struct ShardAttributes {
     #[arg(long, action = ArgAction::Set, value_name = "true|false", hide_possible_values = true)]
     #[serde(skip_serializing_if = "Option::is_none")]
     draining: Option<bool>,
+    /// Accept that it has lost writes: its replicas copy its master as it is
+    #[arg(long)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    accept_loss: bool,
     /// A label for policies; KEY= removes it; may be given several times
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value::label)]
     #[serde(skip)]

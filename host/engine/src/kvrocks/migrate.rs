@@ -35,8 +35,10 @@ impl Kvrocks {
             Err(NodeError::Refused(_)) => return Ok(Arrival::No),
             info => info?,
         };
-        if text::parse_import(&info) != Some(transfer.slots) {
-            return Ok(Arrival::No);
+        match text::parse_import(&info).filter(|(slots, _)| *slots == transfer.slots) {
+            Some((_, "success")) => {}
+            Some((_, "start")) => return Ok(Arrival::Open),
+            _ => return Ok(Arrival::No),
         }
         let key = key_in(transfer.slots.first());
         let asked: Result<i64, NodeError> = self.number(&transfer.target, &["EXISTS", &key]).await;

@@ -2,8 +2,10 @@
 
 use std::fmt::Write as _;
 
+use super::hold::NOBODY;
 use crate::info::field;
 use crate::migration::{Migration, MigrationState};
+use crate::names::NodeAddr;
 use crate::node::NodeError;
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Member, Role, Topology};
@@ -21,11 +23,10 @@ pub(super) fn parse_migration(info: &str) -> Option<Migration> {
     Some(Migration::new(slots.parse().ok()?, destination, state))
 }
 
-/// Reads the slots that have last arrived completely, from `CLUSTER INFO` of the target.
-pub(super) fn parse_import(info: &str) -> Option<SlotRange> {
+/// Reads the slots and the state of the last import, from `CLUSTER INFO` of the target.
+pub(super) fn parse_import(info: &str) -> Option<(SlotRange, &str)> {
     let slots = field(info, "importing_slot(s)").or_else(|| field(info, "importing_slot"))?;
-    let has_arrived = field(info, "import_state") == Some("success");
-    slots.parse().ok().filter(|_| has_arrived)
+    slots.parse().ok().zip(field(info, "import_state"))
 }
 
 /// Reads `CLUSTERX VERSION`: -1 for a node that is in no cluster.
@@ -69,7 +70,6 @@ pub(super) fn lines(topology: &Topology) -> String {
 pub(super) fn parse_nodes(text: &str) -> Result<Vec<Member>, String> {
     let line = |line: &str| -> Option<Member> {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
-        let (addr, _) = fields.get(1)?.split_once('@').unwrap_or((fields[1], ""));
         let is_slave = fields
             .get(2)?
             .split(',')
@@ -83,14 +83,14 @@ pub(super) fn parse_nodes(text: &str) -> Result<Vec<Member>, String> {
         }
         Some(Member {
             id: fields[0].parse().ok()?,
-            addr: addr.parse().ok()?,
+            addr: NodeAddr::listed(fields[1])?,
             role: if is_slave { Role::Slave } else { Role::Master },
             master: fields.get(3)?.parse().ok(),
             slots,
         })
     };
     text.lines()
-        .filter(|text| !text.trim().is_empty())
+        .filter(|text| !text.trim().is_empty() && !text.starts_with(NOBODY))
         .map(|text| line(text).ok_or_else(|| format!("CLUSTER NODES: {text:?}")))
         .collect()
 }
@@ -145,6 +145,8 @@ mod tests {
              {REPLICA} 127.0.0.1:17002@27002 slave {MASTER} 1 1 7 connected\n"
         );
         assert_eq!(parse_nodes(&text).unwrap(), topology().members);
+        let six = format!("{MASTER} ::1:15738@25738 myself,master - 1 1 7 connected");
+        assert_eq!(parse_nodes(&six).unwrap()[0].addr.as_str(), "[::1]:15738");
         assert!(parse_nodes("nothing of the kind").is_err());
         assert!(parse_nodes(&format!("{MASTER} x y z")).is_err());
     }
@@ -168,11 +170,12 @@ mod tests {
     }
 
     #[test]
-    fn only_a_whole_import_has_arrived() {
+    fn an_import_has_its_slots_and_its_state() {
         let text = |state: &str| format!("importing_slot(s): 5-9\r\nimport_state: {state}\r\n");
-        assert_eq!(parse_import(&text("success")), "5-9".parse().ok());
-        assert_eq!(parse_import(&text("start")), None);
-        assert_eq!(parse_import(&text("error")), None);
+        for state in ["start", "success", "error"] {
+            let slots = "5-9".parse().unwrap();
+            assert_eq!(parse_import(&text(state)), Some((slots, state)));
+        }
         assert_eq!(parse_import("cluster_state:ok\r\n"), None);
     }
 }

@@ -2,6 +2,7 @@
 
 use redis::Pipeline;
 
+use super::hold::held_lines;
 use super::text::{lines, parse_version};
 use super::{Kvrocks, NOT_INITIALISED};
 use crate::engine::Engine;
@@ -15,7 +16,7 @@ use crate::topology::{Member, Past, Pushed, Role, Strayed, Topology};
 const NOT_EMPTY: &str = "database is not empty";
 
 impl Kvrocks {
-    /// The only path to `SETNODES` for a node that stays in its cluster. A node that becomes a replica
+    /// The only path by which a node gets a new version and stays in its cluster. A node that becomes a replica
     /// continues from its own sequence number. So that number is checked before the node gets the topology,
     /// and again in the same pipeline: until then, a master accepts writes.
     pub(super) async fn tell(
@@ -27,24 +28,30 @@ impl Kvrocks {
     ) -> Result<Pushed, NodeError> {
         let before = self.probe(node).await?;
         let past = topology.pasts.iter().find(|past| past.id == *id);
-        let past = past.filter(|past| !past.is_noted);
         let limit = past.and_then(|past| past.limit(&before));
-        if let Some(strayed) = beyond(limit, before.sequence) {
+        let is_noted = past.is_some_and(|past| past.is_noted);
+        if let Some(strayed) = beyond(limit, before.sequence).filter(|_| !is_noted) {
             return Ok(Pushed::Strayed(strayed));
         }
         let mut commands = Pipeline::new();
         // The id comes first: a node that does not find itself by its address serves nothing without it.
         commands.cmd("CLUSTERX").arg("SETNODEID").arg(id.as_str());
         let set = commands.cmd("CLUSTERX").arg("SETNODES");
-        set.arg(lines(topology)).arg(topology.version);
+        set.arg(match before.is_held {
+            true => held_lines(topology, id),
+            false => lines(topology),
+        });
+        set.arg(topology.version);
         if force {
             set.arg("force");
         }
         commands.cmd("INFO").arg("replication");
         let (_, _, info): (String, String, String) = self.links.ask_all(node, &commands).await?;
         let after = replication(&info)?;
-        // Once the node is linked, any further writes come from its master.
-        let limit = limit.filter(|_| !after.is_linked);
+        // Once the node is linked, any further writes come from its master. One that is noted adds to its own only
+        // as a master.
+        let limit =
+            limit.filter(|_| !after.is_linked && (!is_noted || before.role == Role::Master));
         if let Some(strayed) = beyond(limit, after.sequence) {
             return Ok(Pushed::Strayed(Strayed {
                 is_told: true,
@@ -89,11 +96,20 @@ impl Kvrocks {
                 members,
                 ..Topology::default()
             };
-            let (text, version) = (lines(&topology), version.to_string());
-            let words = ["CLUSTERX", "SETNODES", &text, &version, "force"];
-            self.text(node, &words).await?;
+            self.force_nodes(node, &lines(&topology), version).await?;
         }
         Ok(())
+    }
+
+    /// Replaces a node's topology, whatever its version.
+    pub(super) async fn force_nodes(
+        &self,
+        node: &Access,
+        lines: &str,
+        version: u64,
+    ) -> Result<(), NodeError> {
+        let words = ["CLUSTERX", "SETNODES", lines, &version.to_string(), "force"];
+        self.text(node, &words).await.map(drop)
     }
 }
 
@@ -102,6 +118,7 @@ impl Past {
     /// limit.
     fn limit(&self, probe: &Probe) -> Option<u64> {
         match probe.standing {
+            _ if self.shared_up_to.is_some() && probe.role == Role::Master => self.shared_up_to,
             Standing::At(version) if !self.was_misled => self.forks.shared_since(version.max(1)),
             // Somebody outside Portolan made it a master, and nobody knows what it has written since.
             Standing::At(_) if probe.role == Role::Master => Some(0),
@@ -132,21 +149,13 @@ mod tests {
             forks: Forks::default(),
             synced_at: 3,
             was_misled: false,
+            shared_up_to: None,
             is_noted: false,
         };
         past.forks.add(1, 0);
         past.forks.add(4, 100);
         past.forks.add(6, 300);
-        let limit = |past: &Past, standing, role| {
-            past.limit(&Probe {
-                id: None,
-                standing,
-                role,
-                is_linked: false,
-                last_contact_s: None,
-                sequence: 0,
-            })
-        };
+        let limit = |past: &Past, standing, role| past.limit(&Probe::new(standing, role, 0));
         for role in [Role::Master, Role::Slave] {
             assert_eq!(limit(&past, Standing::At(3), role), Some(100));
             assert_eq!(limit(&past, Standing::At(5), role), Some(300));
@@ -154,6 +163,11 @@ mod tests {
             let outside = limit(&past, Standing::Outside, role);
             assert_eq!(outside, Some(100), "it has lost its topology, not its data");
         }
+        let went_back = Past {
+            shared_up_to: Some(40),
+            ..past.clone()
+        };
+        assert_eq!(limit(&went_back, Standing::At(5), Role::Master), Some(40));
         past.was_misled = true;
         assert_eq!(limit(&past, Standing::At(9), Role::Slave), Some(100));
         assert_eq!(limit(&past, Standing::At(9), Role::Master), Some(0));

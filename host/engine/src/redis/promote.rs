@@ -6,17 +6,20 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::view::View;
 use super::{LOOK_AGAIN, Redis, stranger};
-use crate::link::has_ended;
+use crate::engine::Engine;
 use crate::names::{NodeAddr, NodeId};
-use crate::node::{Access, NodeError};
+use crate::node::{Access, NodeError, Probe};
 use crate::topology::{Pushed, Role};
 
 /// How long a node may take to show that it is up.
 pub(super) const PING: Duration = Duration::from_millis(500);
 /// How long the master may take to hand over to its replica.
-const HAND_OVER: Duration = Duration::from_secs(5);
-/// How long the other masters may take to vote.
-const VOTE: Duration = Duration::from_secs(2);
+const HAND_OVER: Duration = Duration::from_secs(4);
+/// How long the old master's writes are paused at most: until it has heard that it is replaced.
+const PAUSE: Duration = Duration::from_secs(10);
+/// How long the other masters may take to vote. They do not if they have voted for this shard within twice their
+/// `cluster-node-timeout`, or for another shard in the same epoch.
+const VOTE: Duration = Duration::from_millis(400);
 /// How long a replica may take to become the master without votes.
 const TAKE_OVER: Duration = Duration::from_secs(1);
 
@@ -47,21 +50,21 @@ impl Redis {
         let old = view.me().master.as_ref().and_then(|id| view.get(id));
         // If the old master no longer has an address, another server runs there.
         let Some((old, addr)) = old.and_then(|old| Some((old, old.addr.as_ref()?))) else {
-            return self.take_over(node, view, old.map(|old| &old.id)).await;
+            return self.elect(node, view, old.map(|old| &old.id)).await;
         };
         if old.is_there() && !is_decided {
             return Err(replaced_by(addr));
         }
         match self.who_is_at(addr, &old.id, node).await {
-            Presence::Itself if is_decided => self.hand_over(node).await,
+            Presence::Itself if is_decided => self.hand_over(node, &node.to(addr)).await,
             Presence::Itself => Err(replaced_by(addr)),
-            Presence::Silent if old.is_there() && !has_ended(addr).await => {
+            Presence::Silent if old.is_there() && !self.has_ended(addr).await => {
                 Err(NodeError::Refused(format!(
                     "its master {addr} is busy: it does not answer, but the other nodes do not mark it as \
                      failed"
                 )))
             }
-            Presence::Silent | Presence::Another => self.take_over(node, view, Some(&old.id)).await,
+            Presence::Silent | Presence::Another => self.elect(node, view, Some(&old.id)).await,
         }
     }
 
@@ -79,40 +82,95 @@ impl Redis {
         }
     }
 
-    async fn hand_over(&self, node: &Access) -> Result<Pushed, NodeError> {
-        self.tell(node, &["CLUSTER", "FAILOVER"]).await?;
-        if self.is_master_within(node, HAND_OVER).await? {
+    async fn hand_over(&self, node: &Access, old: &Access) -> Result<Pushed, NodeError> {
+        let (ours, theirs) = (self.probe(node).await?, self.probe(old).await);
+        // A master that was restarted hands over only after the replica has copied it, with whatever it has left.
+        if !ours.is_linked && !theirs.is_ok_and(|theirs| shares_history(&ours, &theirs)) {
+            return self.seize(node).await;
+        }
+        if self.fail_over(node, &[], VOTE).await? {
             return Ok(Pushed::Changed);
         }
-        Err(NodeError::Refused(format!(
-            "its master did not hand over within {} s; the other masters vote for a shard once in twice \
-             their `cluster-node-timeout`: try again after that",
-            HAND_OVER.as_secs()
-        )))
+        self.pause(old, PAUSE).await?;
+        if let Err(error) = self.catches_up(node, old).await {
+            // The pause ends by itself, too.
+            let _ = self.resume(old).await;
+            return Err(error);
+        }
+        let seized = self.seize(node).await?;
+        if self.has_role_within(old, Role::Slave, HAND_OVER).await == Ok(true) {
+            let _ = self.resume(old).await;
+        }
+        Ok(seized)
     }
 
-    async fn take_over(
+    /// Waits until a replica has all writes of its paused master, or has become the master.
+    async fn catches_up(&self, node: &Access, old: &Access) -> Result<(), NodeError> {
+        let deadline = Instant::now() + HAND_OVER;
+        loop {
+            let (theirs, ours) = (self.probe(old).await?, self.probe(node).await?);
+            let has_all = shares_history(&ours, &theirs) && ours.sequence >= theirs.sequence;
+            if has_all || ours.role == Role::Master {
+                return Ok(());
+            }
+            if Instant::now() > deadline {
+                return Err(NodeError::Refused(format!(
+                    "it did not get the last writes of its master within {} s",
+                    HAND_OVER.as_secs()
+                )));
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+    }
+
+    /// Replaces a master that is gone: by the other masters' votes if they come quickly.
+    async fn elect(
         &self,
         node: &Access,
         view: &View,
         old: Option<&NodeId>,
     ) -> Result<Pushed, NodeError> {
-        let by_vote = view.can_vote(old).then_some(("FORCE", VOTE));
-        for (how, time) in by_vote.into_iter().chain([("TAKEOVER", TAKE_OVER)]) {
-            self.tell(node, &["CLUSTER", "FAILOVER", how]).await?;
-            if self.is_master_within(node, time).await? {
-                return Ok(Pushed::Changed);
-            }
+        if view.can_vote(old) && self.fail_over(node, &["FORCE"], VOTE).await? {
+            return Ok(Pushed::Changed);
         }
-        Err(NodeError::Refused(
-            "it did not become the master, although it was told to take over".into(),
-        ))
+        self.seize(node).await
     }
 
-    async fn is_master_within(&self, node: &Access, time: Duration) -> Result<bool, NodeError> {
+    /// Makes a replica the master without anybody's consent.
+    pub(super) async fn seize(&self, node: &Access) -> Result<Pushed, NodeError> {
+        match self.fail_over(node, &["TAKEOVER"], TAKE_OVER).await? {
+            true => Ok(Pushed::Changed),
+            false => Err(NodeError::Refused(
+                "it did not become the master, although it was told to take over".into(),
+            )),
+        }
+    }
+
+    /// Sends `CLUSTER FAILOVER`, and returns whether the node is the master within `time`.
+    async fn fail_over(
+        &self,
+        node: &Access,
+        how: &[&str],
+        time: Duration,
+    ) -> Result<bool, NodeError> {
+        let words = [&["CLUSTER", "FAILOVER"], how].concat();
+        match self.tell(node, &words).await {
+            // It may have become the master just now, or take its master for failed.
+            Ok(()) | Err(NodeError::Refused(_)) => {}
+            Err(error) => return Err(error),
+        }
+        self.has_role_within(node, Role::Master, time).await
+    }
+
+    async fn has_role_within(
+        &self,
+        node: &Access,
+        role: Role,
+        time: Duration,
+    ) -> Result<bool, NodeError> {
         let deadline = Instant::now() + time;
         loop {
-            if self.view(node).await?.me().role == Role::Master {
+            if self.view(node).await?.me().role == role {
                 return Ok(true);
             }
             if Instant::now() > deadline {
@@ -121,6 +179,11 @@ impl Redis {
             sleep(LOOK_AGAIN).await;
         }
     }
+}
+
+fn shares_history(one: &Probe, other: &Probe) -> bool {
+    let ids = one.lineage.as_ref().zip(other.lineage.as_ref());
+    ids.is_some_and(|(one, other)| one.id == other.id)
 }
 
 fn replaced_by(master: &NodeAddr) -> NodeError {

@@ -48,6 +48,9 @@ impl Redis {
         }
         // This comes last: an error here does not keep the rest from being repaired.
         let forgot = self.forget(node, &view, topology, force).await?;
+        if force {
+            self.serves_clients(node).await?;
+        }
         Ok(if [met, placed, forgot].contains(&Pushed::Changed) {
             Pushed::Changed
         } else {
@@ -120,7 +123,7 @@ impl Redis {
         )))
     }
 
-    /// Introduces a node to those members that it does not know. A member that does not answer introduces
+    /// Introduces a node to those members that it does not know, or looks for at an old address. A member that does not answer introduces
     /// itself when it is back. Another server at a member's address must not get in.
     async fn meet(
         &self,
@@ -140,7 +143,8 @@ impl Redis {
         }
         let mut pushed = Pushed::Unchanged;
         for member in &topology.members {
-            if view.get(&member.id).is_some() {
+            let entry = view.get(&member.id);
+            if entry.is_some_and(|entry| entry.is_connected && entry.is_there()) {
                 continue;
             }
             let access = node.to(&member.addr);
@@ -148,6 +152,10 @@ impl Redis {
                 continue;
             };
             let ip = resolve(&member.addr).await?;
+            let known = entry.and_then(|entry| entry.addr.as_ref());
+            if known.is_some_and(|addr| addr.host() == ip && addr.port() == member.addr.port()) {
+                continue;
+            }
             let port = member.addr.port().to_string();
             let bus_port = there.me().bus_port.map(|port| port.to_string());
             let mut words = vec!["CLUSTER", "MEET", &ip, &port];
@@ -249,6 +257,20 @@ impl Redis {
         Ok(())
     }
 
+    /// Waits until a node has left the state `CLUSTERDOWN`.
+    async fn serves_clients(&self, node: &Access) -> Result<(), NodeError> {
+        let deadline = Instant::now() + GOSSIP;
+        while self.read_state(node).await?.is_cluster_down {
+            if Instant::now() > deadline {
+                return Err(NodeError::Refused(
+                    "CLUSTERDOWN: it does not reach the masters of all slots yet".into(),
+                ));
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+        Ok(())
+    }
+
     /// Makes a node follow its master, as soon as it knows that master.
     async fn follow(
         &self,
@@ -290,7 +312,11 @@ fn is_own(topology: &Topology, id: &NodeId, view: &View) -> bool {
         .members
         .iter()
         .filter(|member| member.master.as_ref() == Some(id));
-    replaced.any(|member| Some(&member.id) == view.me().master.as_ref())
+    let followed = view.me().master.as_ref();
+    // A master that is replaced may be removed before its replica has taken over.
+    let is_removed = followed.is_some_and(|master| topology.removed.contains(master));
+    replaced.any(|member| Some(&member.id) == followed)
+        || is_removed && topology.appointed.contains(id)
 }
 
 /// Whether a node is in a topology, or was removed from it.

@@ -1,7 +1,5 @@
 //! A cluster as one of its nodes sees it: `CLUSTER NODES`.
 
-use std::net::IpAddr;
-
 use crate::names::{NodeAddr, NodeId};
 use crate::node::Peer;
 use crate::slots::{SlotRange, SlotSet};
@@ -18,6 +16,10 @@ pub(super) struct Entry {
     pub(super) role: Role,
     /// Whether the node suspects that this one is down, or knows that most masters do.
     pub(super) is_failing: bool,
+    /// Whether the node has a connection to this one.
+    pub(super) is_connected: bool,
+    /// Whether it has `cluster-replica-no-failover`.
+    is_barred: bool,
     pub(super) master: Option<NodeId>,
     /// The epoch of its claim on its slots: the highest claim wins.
     pub(super) epoch: u64,
@@ -116,6 +118,7 @@ impl View {
             id: entry.id.clone(),
             addr: entry.addr.clone(),
             is_failing: entry.is_failing,
+            is_barred: entry.is_barred,
             slots: entry.slots.clone(),
             epoch: entry.epoch,
         });
@@ -158,12 +161,12 @@ fn is(flags: &str, wanted: &str) -> bool {
 }
 
 fn entry(fields: &[&str]) -> Option<Entry> {
-    let [id, addr, flags, master, _, _, epoch, _, rest @ ..] = fields else {
+    let [id, addr, flags, master, _, _, epoch, link, rest @ ..] = fields else {
         return None;
     };
     let mut entry = Entry {
         id: id.parse().ok()?,
-        addr: address(addr),
+        addr: NodeAddr::listed(addr),
         bus_port: bus_port(addr),
         role: if is(flags, "slave") {
             Role::Slave
@@ -171,6 +174,8 @@ fn entry(fields: &[&str]) -> Option<Entry> {
             Role::Master
         },
         is_failing: is(flags, "fail") || is(flags, "fail?"),
+        is_connected: *link == "connected",
+        is_barred: is(flags, "nofailover"),
         master: master.parse().ok(),
         epoch: epoch.parse().ok()?,
         slots: SlotSet::default(),
@@ -191,16 +196,6 @@ fn entry(fields: &[&str]) -> Option<Entry> {
         }
     }
     Some(entry)
-}
-
-/// Reads `127.0.0.1:7000@17000,host`. An IPv6 address has no brackets here, and a lost address is empty.
-fn address(text: &str) -> Option<NodeAddr> {
-    let text = text.split('@').next()?;
-    let (host, port) = text.rsplit_once(':')?;
-    match host.parse::<IpAddr>() {
-        Ok(IpAddr::V6(host)) => format!("[{host}]:{port}").parse().ok(),
-        _ => text.parse().ok(),
-    }
 }
 
 fn bus_port(text: &str) -> Option<u16> {

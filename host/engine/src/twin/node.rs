@@ -77,6 +77,8 @@ pub(super) struct Run {
     /// The slots that were sent away last. They accept no writes here until they come back, whatever a
     /// topology says.
     pub(super) closed: Option<SlotRange>,
+    /// Whether the node has deleted its topology from its disk.
+    pub(super) is_volatile: bool,
     pub(super) paused_until: Option<Instant>,
 }
 
@@ -91,6 +93,10 @@ pub(super) struct Node {
     pub(super) lag: Duration,
     pub(super) data: Data,
     pub(super) membership: Option<Membership>,
+    /// Whether it is kept from its master.
+    pub(super) is_held: bool,
+    /// How often it was restarted.
+    starts: u64,
     pub(super) run: Run,
 }
 
@@ -105,6 +111,8 @@ impl Node {
             lag: Duration::ZERO,
             data: Data::default(),
             membership: None,
+            is_held: false,
+            starts: 0,
             run: Run::default(),
         }
     }
@@ -138,15 +146,15 @@ impl Node {
 
     pub(super) fn probe(&self) -> Probe {
         let membership = self.membership.as_ref();
+        let standing = membership.map_or(Standing::Outside, |membership| {
+            Standing::At(membership.topology.version)
+        });
         Probe {
             id: membership.map(|membership| membership.me().id.clone()),
-            standing: membership.map_or(Standing::Outside, |membership| {
-                Standing::At(membership.topology.version)
-            }),
-            role: self.role(),
-            is_linked: self.run.link.is_some(),
-            last_contact_s: None,
-            sequence: self.data.sequence(),
+            is_linked: self.run.link.is_some() && !self.is_held,
+            is_held: self.is_held,
+            process: Some(self.starts.to_string()),
+            ..Probe::new(standing, self.role(), self.data.sequence())
         }
     }
 
@@ -213,6 +221,7 @@ impl Node {
         self.run.received = SlotSet::default();
         let role = membership.me().role;
         if role == Role::Master {
+            self.is_held = false;
             self.data.clear(given.without(&membership.me().slots));
         }
         if role == Role::Master && was != Some(Role::Master) {
@@ -228,6 +237,10 @@ impl Node {
 
     /// Forgets what only the process knew, as after a restart.
     pub(super) fn forget_the_run(&mut self) {
+        if self.run.is_volatile {
+            self.membership = None;
+        }
+        self.starts += 1;
         self.run = Run::default();
         self.link_up();
     }
@@ -238,6 +251,7 @@ impl Node {
             self.data = Data::default();
         }
         self.membership = None;
+        self.is_held = false;
         self.run = Run::default();
     }
 

@@ -6,15 +6,24 @@ use async_trait::async_trait;
 use tokio::time::{Instant, timeout_at};
 
 use super::Twin;
+use super::node::{Mood, Node};
 use super::world::World;
 use crate::engine::Engine;
 use crate::migration::{Arrival, Migration, Started, Stopped, Transfer};
-use crate::names::NodeId;
+use crate::names::{NodeAddr, NodeId};
 use crate::node::{Access, Fitness, NodeError, Probe, Statistics};
 use crate::slots::SlotSet;
-use crate::topology::{Pushed, Topology};
+use crate::topology::{Pushed, Role, Topology};
 
 impl Twin {
+    /// Runs an action that concerns one node alone.
+    async fn on<T>(&self, node: &Access, act: impl FnOnce(&mut Node) -> T) -> Result<T, NodeError> {
+        self.at(node, |world| {
+            world.node_mut(&node.addr).map(act).ok_or_else(gone)
+        })
+        .await
+    }
+
     /// Runs an action at a node, as soon as the node answers.
     async fn at<T>(
         &self,
@@ -63,9 +72,55 @@ impl Engine for Twin {
     async fn probe(&self, node: &Access) -> Result<Probe, NodeError> {
         self.at(node, |world| {
             world.catch_up(&node.addr);
-            Ok(world.nodes.get(&node.addr).ok_or_else(gone)?.probe())
+            let node = world.nodes.get(&node.addr).ok_or_else(gone)?;
+            let master = node.run.link.as_ref();
+            let master = master.and_then(|link| world.nodes.get(&link.master));
+            let mut probe = node.probe();
+            probe.is_linked &= master.is_some_and(|it| matches!(it.mood, Mood::Up | Mood::Hung));
+            Ok(probe)
         })
         .await
+    }
+
+    async fn has_ended(&self, addr: &NodeAddr) -> bool {
+        let world = self.world.lock();
+        world
+            .nodes
+            .get(addr)
+            .is_some_and(|it| it.mood == Mood::Down)
+    }
+
+    async fn hangs_up(&self, addr: &NodeAddr) {
+        let process = || {
+            let world = self.world.lock();
+            let running = world.nodes.get(addr).filter(|it| it.mood != Mood::Down);
+            running.and_then(|node| node.probe().process)
+        };
+        let connected = process();
+        loop {
+            let released = self.released.notified();
+            if connected.is_none() || process() != connected {
+                return;
+            }
+            released.await;
+        }
+    }
+
+    async fn hold(&self, node: &Access) -> Result<(), NodeError> {
+        self.on(node, |node| node.is_held = node.role() == Role::Slave)
+            .await
+    }
+
+    async fn release(&self, node: &Access, _: &Topology) -> Result<(), NodeError> {
+        self.on(node, |node| node.is_held = false).await
+    }
+
+    async fn persists_topology(&self, node: &Access) -> Result<bool, NodeError> {
+        self.on(node, |node| !node.run.is_volatile).await
+    }
+
+    async fn persist_topology(&self, node: &Access, persist: bool) -> Result<(), NodeError> {
+        self.on(node, |node| node.run.is_volatile = !persist).await
     }
 
     async fn topology(&self, node: &Access) -> Result<Option<Topology>, NodeError> {

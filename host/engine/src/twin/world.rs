@@ -76,6 +76,7 @@ impl World {
         let [replica, master] = self.nodes.get_disjoint_mut([addr, &link.master]);
         if let (Some(replica), Some(master)) = (replica, master)
             && replica.mood == Mood::Up
+            && !replica.is_held
             && master.mood == Mood::Up
         {
             let lag = replica.lag;

@@ -1,129 +1,331 @@
 //! The results of a cluster's probes over time.
 
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
-use portolan_engine::{NodeError, NodeId, Probe};
+use portolan_engine::{Lineage, NodeError, NodeId, Probe, Role, SlotSet};
+use tokio::time::Instant;
 
 use crate::events::{EventKind, NewEvent};
-use crate::model::Cluster;
+use crate::model::{Cluster, Node};
+use crate::options::ShardsOptions;
+use crate::probed::{ProbedShard, Seen};
 
-/// The result of probing a node.
-pub(crate) type Seen = Result<Probe, NodeError>;
+/// The share of the interval after which a node that has missed a probe is probed again.
+pub(super) const RECHECK: f64 = 0.7;
+
+/// What a node has said about its data.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Reading {
+    pub(super) sequence: u64,
+    pub(super) process: Option<String>,
+    pub(super) lineage: Option<Lineage>,
+}
+
+impl From<&Probe> for Reading {
+    fn from(probe: &Probe) -> Self {
+        Self {
+            sequence: probe.sequence,
+            process: probe.process.clone(),
+            lineage: probe.lineage.clone(),
+        }
+    }
+}
+
+/// Rounds in a row in which something was so. Rounds that follow one another quickly count once.
+#[derive(Debug, Clone, Copy, Default)]
+struct Streak {
+    count: u32,
+    /// When the first one began, and the last one that counted.
+    times: Option<(Instant, Instant)>,
+}
+
+impl Streak {
+    fn note(&mut self, is_so: bool, now: Instant, spacing: Duration) {
+        match self.times {
+            _ if !is_so => *self = Self::default(),
+            Some((_, last)) if now < last + spacing => {}
+            times => {
+                self.count = self.count.saturating_add(1);
+                self.times = Some((times.map_or(now, |(first, _)| first), now));
+            }
+        }
+    }
+
+    fn lasts(self, now: Instant) -> Duration {
+        self.times.map_or(Duration::ZERO, |(first, _)| now - first)
+    }
+}
 
 #[derive(Default)]
 struct NodeHealth {
-    /// The number of probes in a row without an answer.
-    misses: u32,
+    /// Probes without an answer.
+    misses: Streak,
     is_down: bool,
-    /// The sequence number in its last answer; none if it has never answered.
-    sequence: Option<u64>,
+    /// As a master: probes in which it refused writes, and in which it was well.
+    refusals: Streak,
+    stable: Streak,
+    /// As a replica: probes in which it did not follow a master that was well.
+    apart: Streak,
+    /// Its last answer. A master that was restarted keeps the one before, until its data is checked.
+    reading: Option<Reading>,
     /// The sequence number in the answer before that.
     before: Option<u64>,
+    /// When its sequence number was last seen to change.
+    written_at: Option<Instant>,
+    /// The slots of its shard at its last answer, and whether they were the same at the one before.
+    slots: (SlotSet, bool),
     /// The last version that was pushed to it successfully.
     told: u64,
+    /// When its last resynchronisation began, with the engine's mark unless it has failed.
+    resync: Option<(Instant, Option<u64>)>,
 }
 
 /// What the leader remembers of a cluster's probes, for as long as it leads.
-#[derive(Default)]
-pub(crate) struct Health {
+pub(super) struct Health {
     nodes: HashMap<NodeId, NodeHealth>,
+    /// When each handover was first seen, by the id of its shard and its version.
+    handovers: HashMap<(u64, u64), Instant>,
     events: Vec<NewEvent>,
     /// What was already reported, so that it is not repeated with every probe.
     said: HashSet<String>,
-    /// The number of rounds of probes so far.
-    pub(super) rounds: u64,
+    /// When the last round began.
+    now: Instant,
 }
 
 impl Health {
-    /// Records a round of probes, in the order of [`Cluster::nodes`].
-    pub(super) fn notice(&mut self, cluster: &Cluster, seen: &[Seen], failover_after: u32) {
-        self.rounds += 1;
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            nodes: HashMap::new(),
+            handovers: HashMap::new(),
+            events: vec![],
+            said: HashSet::new(),
+            now,
+        }
+    }
+
+    /// Records the probes of a round that began at `now`. `excused` nodes are silent because Portolan keeps them busy.
+    pub(super) fn notice(
+        &mut self,
+        cluster: &Cluster,
+        seen: &[Seen],
+        excused: impl Fn(&NodeId) -> bool,
+        options: &ShardsOptions,
+        now: Instant,
+    ) {
+        self.now = now;
         let ids: HashSet<&NodeId> = cluster.nodes().map(|(_, node)| &node.id).collect();
         self.nodes.retain(|id, _| ids.contains(id));
-        for ((_, node), seen) in cluster.nodes().zip(seen) {
-            let health = self.nodes.entry(node.id.clone()).or_default();
-            match seen {
-                Err(error) if error.is_absence() => {
-                    health.misses = health.misses.saturating_add(1);
-                    // A node that is silent may answer again. A node that was replaced does not come back by
-                    // waiting.
-                    let is_certain = matches!(error, NodeError::Stranger(_));
-                    if (is_certain || health.misses >= failover_after) && !health.is_down {
-                        health.is_down = true;
-                        let text = match error {
-                            NodeError::Unreachable(reason) => {
-                                format!("{} does not answer: {reason}", node.addr)
-                            }
-                            error => format!("{} {error}", node.addr),
-                        };
-                        self.events.push((EventKind::NodeDown, text));
-                    }
+        let handovers = cluster.shards.iter().filter_map(|shard| {
+            let key = (shard.id, shard.handover.as_ref()?.version);
+            Some((key, self.handovers.get(&key).copied().unwrap_or(now)))
+        });
+        self.handovers = handovers.collect();
+        let spacing = options.probe_interval().mul_f64(RECHECK);
+        for shard in cluster.probed(seen) {
+            for (node, seen) in shard.nodes() {
+                if seen.is_ok() || !excused(&node.id) {
+                    self.notice_presence(node, seen, options.failover_after, spacing);
                 }
-                // The node is alive; it counts neither as down nor as back.
-                Err(NodeError::Loading) => {}
-                answer => {
-                    health.misses = 0;
-                    if std::mem::take(&mut health.is_down) {
-                        let text = format!("{} answers again", node.addr);
-                        self.events.push((EventKind::NodeUp, text));
-                        // Problems of the node may be reported again.
-                        self.said.clear();
-                    }
-                    if let Ok(probe) = answer {
-                        health.before = health.sequence.replace(probe.sequence);
-                    }
+                if let Ok(probe) = seen {
+                    self.notice_data(node, probe, &shard.shard.slots);
+                }
+            }
+            self.notice_service(shard, spacing);
+        }
+    }
+
+    fn notice_presence(
+        &mut self,
+        node: &Node,
+        seen: &Seen,
+        failover_after: u32,
+        spacing: Duration,
+    ) {
+        let health = self.nodes.entry(node.id.clone()).or_default();
+        match seen {
+            Err(error) if error.is_absence() => {
+                health.misses.note(true, self.now, spacing);
+                // A node that is silent may answer again. A node that was replaced does not come back by
+                // waiting.
+                let is_certain = matches!(error, NodeError::Stranger(_));
+                if (is_certain || health.misses.count >= failover_after) && !health.is_down {
+                    health.is_down = true;
+                    let text = match error {
+                        NodeError::Unreachable(reason) => {
+                            format!("{} does not answer: {reason}", node.addr)
+                        }
+                        error => format!("{} {error}", node.addr),
+                    };
+                    self.events.push((EventKind::NodeDown, text));
+                }
+            }
+            // The node is alive; it counts neither as down nor as back.
+            Err(NodeError::Loading) => {}
+            _ => {
+                health.misses = Streak::default();
+                if std::mem::take(&mut health.is_down) {
+                    let text = format!("{} answers again", node.addr);
+                    self.events.push((EventKind::NodeUp, text));
+                    // Problems of the node may be reported again.
+                    self.said.clear();
                 }
             }
         }
     }
 
-    /// Records a node's sequence number that a previous leader has stored.
-    pub(super) fn recall(&mut self, id: &NodeId, sequence: u64) {
-        self.nodes.entry(id.clone()).or_default().sequence = Some(sequence);
+    fn notice_data(&mut self, node: &Node, probe: &Probe, slots: &SlotSet) {
+        if node.role == Role::Master && !self.is_trusted(&node.id, probe) {
+            return;
+        }
+        let health = self.nodes.entry(node.id.clone()).or_default();
+        health.before = health.reading.replace(probe.into()).map(|it| it.sequence);
+        if health.before != Some(probe.sequence) {
+            health.written_at = Some(self.now);
+        }
+        health.slots.1 = health.slots.0 == *slots;
+        if !health.slots.1 {
+            health.slots.0 = slots.clone();
+        }
+    }
+
+    fn notice_service(&mut self, shard: ProbedShard<'_>, spacing: Duration) {
+        let master = shard.master().and_then(|(master, seen)| {
+            let probe = seen.as_ref().ok()?;
+            (probe.role == Role::Master && self.is_trusted(&master.id, probe)).then_some(probe)
+        });
+        let refuses = master.map(|probe| probe.write_error.is_some());
+        for (node, seen) in shard.nodes() {
+            let health = self.nodes.entry(node.id.clone()).or_default();
+            let is_master = node.role == Role::Master;
+            let is_apart = !is_master && !seen.as_ref().is_ok_and(|probe| probe.is_linked);
+            health
+                .refusals
+                .note(is_master && refuses == Some(true), self.now, spacing);
+            health
+                .stable
+                .note(is_master && refuses == Some(false), self.now, spacing);
+            health
+                .apart
+                .note(is_apart && master.is_some(), self.now, spacing);
+        }
+    }
+
+    /// Whether an answer comes from the process whose data is known. A master that was restarted may have less.
+    pub(super) fn is_trusted(&self, id: &NodeId, probe: &Probe) -> bool {
+        self.reading(id)
+            .is_some_and(|known| known.process == probe.process)
+    }
+
+    /// Records the data of a master that was checked, or what a previous leader has stored.
+    pub(super) fn trust(&mut self, id: &NodeId, reading: Reading) {
+        let health = self.nodes.entry(id.clone()).or_default();
+        (health.reading, health.before) = (Some(reading), None);
+    }
+
+    fn of<T: Default>(&self, id: &NodeId, read: impl FnOnce(&NodeHealth) -> T) -> T {
+        self.nodes.get(id).map(read).unwrap_or_default()
+    }
+
+    /// A node's last known data; none if it has never answered.
+    pub(super) fn reading(&self, id: &NodeId) -> Option<&Reading> {
+        self.nodes.get(id)?.reading.as_ref()
     }
 
     /// Whether a node has been silent long enough to be replaced.
     pub(super) fn is_down(&self, id: &NodeId) -> bool {
-        self.nodes.get(id).is_some_and(|node| node.is_down)
+        self.of(id, |node| node.is_down)
+    }
+
+    /// The number of nodes that are down.
+    pub(super) fn down(&self) -> usize {
+        self.nodes.values().filter(|node| node.is_down).count()
     }
 
     /// Whether a node has missed a probe, and does not count as down yet.
     pub(super) fn suspects_any(&self) -> bool {
         self.nodes
             .values()
-            .any(|node| node.misses > 0 && !node.is_down)
+            .any(|node| node.misses.count > 0 && !node.is_down)
     }
 
-    /// The number of rounds in which a node has not answered.
-    pub(super) fn silent_for(&self, id: &NodeId) -> u32 {
-        self.nodes.get(id).map_or(0, |node| node.misses)
+    /// The number of probes in a row that a node has not answered.
+    pub(super) fn misses(&self, id: &NodeId) -> u32 {
+        self.of(id, |node| node.misses.count)
     }
 
-    /// A node's last known sequence number; none if it has never answered.
-    pub(super) fn last_sequence(&self, id: &NodeId) -> Option<u64> {
-        self.nodes.get(id)?.sequence
+    /// How long a node has not answered.
+    pub(super) fn silence(&self, id: &NodeId) -> Duration {
+        self.of(id, |node| node.misses.lasts(self.now))
+    }
+
+    /// The number of probes in a row in which a master has refused writes.
+    pub(super) fn refusals(&self, id: &NodeId) -> u32 {
+        self.of(id, |node| node.refusals.count)
+    }
+
+    /// The number of probes in a row in which a master has been well.
+    pub(super) fn stability(&self, id: &NodeId) -> u32 {
+        self.of(id, |node| node.stable.count)
+    }
+
+    /// The number of probes in a row in which a replica has not followed a master that answered.
+    pub(super) fn apart(&self, id: &NodeId) -> u32 {
+        self.of(id, |node| node.apart.count)
+    }
+
+    /// How long a node's sequence number has stood still.
+    pub(super) fn idle(&self, id: &NodeId) -> Duration {
+        self.of(id, |node| {
+            node.written_at.map_or(Duration::ZERO, |at| self.now - at)
+        })
     }
 
     /// A node's sequence number in the answer before the last; none if it has not answered twice.
     pub(super) fn sequence_before(&self, id: &NodeId) -> Option<u64> {
-        self.nodes.get(id)?.before
+        self.of(id, |node| node.before)
+    }
+
+    /// The same for a master, if no slots have arrived since: a replica that has this much has all of them.
+    pub(super) fn goal(&self, id: &NodeId) -> Option<u64> {
+        self.of(id, |node| node.before.filter(|_| node.slots.1))
+    }
+
+    /// How long this leader has seen a handover of a shard.
+    pub(super) fn handover_age(&self, shard: u64, version: u64) -> Duration {
+        let since = self.handovers.get(&(shard, version));
+        since.map_or(Duration::ZERO, |since| self.now - *since)
     }
 
     /// Whether this version of the topology was pushed to a node.
     pub(super) fn was_told(&self, id: &NodeId, version: u64) -> bool {
-        self.nodes.get(id).is_some_and(|node| node.told == version)
+        self.of(id, |node| node.told == version)
     }
 
     /// Records that this version of the topology was pushed to a node.
     pub(super) fn told(&mut self, id: &NodeId, version: u64) {
-        if let Some(node) = self.nodes.get_mut(id) {
-            node.told = version;
-        }
+        self.nodes.entry(id.clone()).or_default().told = version;
     }
 
-    /// The number of nodes that are down.
-    pub(super) fn down(&self) -> usize {
-        self.nodes.values().filter(|node| node.is_down).count()
+    /// How long ago a node's resynchronisation began, and its mark unless it has failed.
+    pub(super) fn resync(&self, id: &NodeId) -> Option<(Duration, Option<u64>)> {
+        self.of(id, |node| {
+            node.resync.map(|(at, mark)| (self.now - at, mark))
+        })
+    }
+
+    /// Records that a node's resynchronisation has begun, or failed to.
+    pub(super) fn resync_began(&mut self, id: &NodeId, mark: Option<u64>) {
+        self.nodes.entry(id.clone()).or_default().resync = Some((self.now, mark));
+    }
+
+    /// Forgets the resynchronisations of nodes that need none.
+    pub(super) fn forget_resyncs(&mut self, cluster: &Cluster) {
+        for (_, node) in cluster.nodes().filter(|(_, node)| !node.needs_resync) {
+            if let Some(health) = self.nodes.get_mut(&node.id) {
+                health.resync = None;
+            }
+        }
     }
 
     pub(super) fn tell(&mut self, kind: EventKind, text: String) {

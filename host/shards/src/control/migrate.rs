@@ -1,16 +1,17 @@
 //! Carries out migrations step by step. Each step is stored before the next one begins.
 
-mod forgotten;
+mod copies;
 mod next;
+mod source;
 mod write_forbidden;
 
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_consensus::documents::{Stored, encode, until_settled};
-use portolan_consensus::now_ms;
-use portolan_consensus::{Consistency, Space, Txn, Worker};
+use portolan_consensus::{Consistency, Revision, Space, Txn, Worker};
 use portolan_engine::EngineKind;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use self::next::Next;
@@ -21,14 +22,20 @@ use crate::keys;
 use crate::migration::{Job, JobState, Migrations};
 use crate::model::Cluster;
 use crate::names::Place;
-use crate::shards::Shards;
+use crate::nodes::Nodes;
+use crate::store::ClusterStore;
 
 /// The pause before looking again at a running migration or at the queue.
 const LOOK_AGAIN: Duration = Duration::from_millis(300);
+/// How long a migration that cannot start lets others go first, in milliseconds.
+const POSTPONE_MS: u64 = 1_000;
 /// What to do about a migration that takes very long.
 const SLOW: &str = "its source is still sending: with `migrate-type redis-command` that never ends if \
                     clients write more to these slots than `migrate-speed` allows; raise that, or set \
                     `migrate-type raw-key-value`. Migrations between other shards continue meanwhile";
+
+/// The id of a migration, and when its attempt began.
+type Attempt = (u64, Option<u64>);
 
 /// The result of a step.
 #[derive(Default)]
@@ -41,18 +48,34 @@ struct Outcome {
     detour: Option<Detour>,
 }
 
-impl Shards {
+/// Carries out the migrations of one cluster.
+pub(super) struct Migrator<'a> {
+    store: &'a ClusterStore,
+    nodes: &'a Nodes,
+    place: &'a Place,
+    /// The attempt whose target has not said what has arrived, and since when.
+    unanswered: Mutex<Option<(Attempt, Instant)>>,
+    /// A revision of the cluster at which no node has a setting to be restored.
+    restored_at: Mutex<Option<Revision>>,
+}
+
+impl<'a> Migrator<'a> {
+    pub(super) fn new(store: &'a ClusterStore, nodes: &'a Nodes, place: &'a Place) -> Self {
+        Self {
+            store,
+            nodes,
+            place,
+            unanswered: Mutex::default(),
+            restored_at: Mutex::default(),
+        }
+    }
+
     /// Works on a cluster's migrations until `ended`.
-    pub(super) async fn carry_migrations(
-        &self,
-        place: &Place,
-        ended: CancellationToken,
-        worker: Worker,
-    ) {
+    pub(super) async fn run(&self, ended: &CancellationToken, worker: Worker) {
         let mut turn = 0;
         while !ended.is_cancelled() {
             // No pause after a lost race: slots may have arrived, and wait for their topology.
-            let stepped = until_settled(|| self.step(place, turn, &worker)).await;
+            let stepped = until_settled(|| self.step(turn, &worker)).await;
             worker.report(&stepped);
             if let Ok(true) = stepped {
                 continue;
@@ -64,33 +87,45 @@ impl Shards {
 
     /// Does one step, and returns whether the next one may follow at once. If some migrations are slow,
     /// several take turns.
-    async fn step(&self, place: &Place, turn: usize, worker: &Worker) -> Result<bool, ShardsError> {
+    async fn step(&self, turn: usize, worker: &Worker) -> Result<bool, ShardsError> {
+        let (place, now_ms) = (self.place, self.store.group.now_ms());
         let key = keys::migrations(&place.0, &place.1);
-        let queue: Option<Stored<Migrations>> =
-            self.documents.load(&key, Consistency::Stale).await?;
+        let queue: Option<Stored<Migrations>> = self.store.load(&key, Consistency::Stale).await?;
         let Some(mut queue) = queue else {
             return Ok(false);
         };
-        self.meter.queue(place, &queue.document);
+        self.store.meter.queue(place, &queue.document);
         let jobs = queue.document.jobs.iter().map(|job| job.state);
         let under_way = jobs.clone().filter(|state| state.is_under_way()).count();
         let open = jobs.filter(|state| !state.is_over()).count();
         worker.progress(under_way, open);
-        if open == 0 {
+        let revision = self.store.revision(place).await?;
+        if open == 0 && *self.restored_at.lock() == revision {
             return Ok(false);
         }
-        let Some(cluster) = self.here(place).await? else {
+        let Some(cluster) = self.store.here(place).await? else {
             return Ok(false);
         };
-        let due = queue.document.due(&cluster.document, now_ms());
+        if self.restore_persistence(&cluster, &queue.document).await? {
+            return Ok(true);
+        }
+        let due = queue.document.due(&cluster.document, now_ms);
         let Some(job) = due.get(turn % due.len().max(1)).copied().cloned() else {
             return Ok(false);
         };
         let next = self.next(&cluster.document, &job).await;
+        let (next, copies) = self.count_copies(&cluster.document, &job, next).await;
+        let forgotten = self.was_forgotten(&cluster.document, &job, &next).await;
         let Some(entry) = queue.document.get_mut(job.id) else {
             return Ok(false);
         };
-        let outcome = apply(next, entry, &cluster.document);
+        let mut outcome = apply(next, entry, &cluster.document, now_ms);
+        outcome.events.extend(forgotten);
+        if let Some(after) = &mut outcome.cluster {
+            for (id, has_slots) in copies {
+                after.change_node(&id, |node| node.has_synced = has_slots);
+            }
+        }
         let is_changed = *entry != job;
         if !is_changed && outcome.cluster.is_none() {
             return Ok(false);
@@ -109,30 +144,41 @@ impl Shards {
                 .guard(Space::Shards, key.as_str(), cluster.modified)
                 .put(Space::Shards, key, encode(after));
         }
-        self.commit_with(place, txn, &outcome.events).await?;
+        self.store.commit_with(place, txn, &outcome.events).await?;
         if let Some(after) = outcome.cluster.filter(|_| outcome.is_news) {
-            self.push_to_all(place, &after, false).await;
-            self.warn_if_forgotten(place, &cluster.document, &job)
-                .await?;
+            self.nodes.push_to_all(place, &after, false).await;
         }
         Ok(again)
     }
 }
 
 /// Applies the next step to a job.
-fn apply(next: Next, entry: &mut Job, cluster: &Cluster) -> Outcome {
+fn apply(next: Next, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Outcome {
     let mut outcome = Outcome::default();
     let mut tell = |kind, text| outcome.events.push((kind, text));
     match next {
         Next::Wait(reason) => entry.reason = Some(reason),
-        Next::Start { source, was_there } => {
-            entry.started_at_ms = Some(now_ms());
+        Next::Postpone(reason) => {
+            entry.reason = Some(reason);
+            entry.not_before_ms = now_ms + POSTPONE_MS;
+        }
+        Next::Start {
+            source,
+            was_there,
+            persists,
+        } => {
+            let mut started = cluster.clone();
+            started.change_node(&source, |node| node.is_volatile |= persists);
+            // Even if it is unchanged, so that of this and a requested failover only one is committed.
+            outcome.cluster = Some(started);
+            (entry.started_at_ms, entry.reason) = (
+                Some(now_ms),
+                entry.reason.take().filter(|_| entry.attempts > 0),
+            );
             (entry.source, entry.was_there) = (Some(source), was_there);
             entry.enter(JobState::Starting);
             let text = format!("slots {} are moving", entry.slots);
             tell(EventKind::MigrationStarted, text);
-            // Unchanged, so that of this and a requested failover only one is committed.
-            outcome.cluster = Some(cluster.clone());
         }
         Next::State(state) => {
             if state == JobState::Cancelled {
@@ -153,7 +199,7 @@ fn apply(next: Next, entry: &mut Job, cluster: &Cluster) -> Outcome {
         }
         Next::Progress(migration) => {
             entry.progressed(migration.keys, migration.bytes_left);
-            entry.reason = entry.is_slow(now_ms()).then(|| SLOW.to_owned());
+            entry.reason = entry.is_slow(now_ms).then(|| SLOW.to_owned());
         }
         Next::Move {
             slots,
@@ -191,7 +237,7 @@ fn apply(next: Next, entry: &mut Job, cluster: &Cluster) -> Outcome {
             outcome.cluster = Some(moved);
         }
         Next::Retry(reason) => {
-            entry.failed(reason);
+            entry.failed(reason, now_ms);
             tell(EventKind::MigrationFailed, failure(entry));
         }
         Next::GiveUp(reason) => {
@@ -227,6 +273,7 @@ fn failure(job: &Job) -> String {
 
 #[cfg(test)]
 mod tests {
+    use portolan_consensus::now_ms;
     use portolan_engine::{Migration, MigrationState};
 
     use super::*;
@@ -243,7 +290,7 @@ mod tests {
         let mut goes_on = |started_at_ms| {
             job.started_at_ms = Some(started_at_ms);
             let sends = Migration::new(job.slots, target.clone(), MigrationState::Running);
-            apply(Next::Progress(sends), job, &cluster);
+            apply(Next::Progress(sends), job, &cluster, now_ms());
             job.reason.clone()
         };
         assert_eq!(goes_on(now_ms()), None);

@@ -10,84 +10,91 @@ use portolan_engine::NodeError;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::until_needed;
 use crate::error::ShardsError;
 use crate::keys;
 use crate::model::{Cluster, Node, Owner};
 use crate::names::Place;
-use crate::shards::Shards;
+use crate::nodes::Nodes;
+use crate::store::ClusterStore;
 
 /// The pause between two attempts.
 const TRY_AGAIN: Duration = Duration::from_secs(2);
 /// How long one attempt may take.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-impl Shards {
-    /// Detaches removed nodes, until `ended`.
-    pub(super) async fn detach_removed(
-        &self,
-        place: &Place,
-        ended: CancellationToken,
-        worker: Worker,
-    ) {
-        while !ended.is_cancelled() {
-            worker.report(&self.try_detach_all(place).await);
-            let needed = self.until_needed(place, TRY_AGAIN, &worker, |it| !it.leaving.is_empty());
-            ended.run_until_cancelled(needed).await;
-        }
+/// Detaches removed nodes, until `ended`.
+pub(super) async fn run(
+    store: &ClusterStore,
+    nodes: &Nodes,
+    place: &Place,
+    ended: &CancellationToken,
+    worker: Worker,
+) {
+    while !ended.is_cancelled() {
+        worker.report(&try_detach_all(store, nodes, place).await);
+        let needed = until_needed(store, place, TRY_AGAIN, &worker, |it| {
+            !it.leaving.is_empty()
+        });
+        ended.run_until_cancelled(needed).await;
     }
+}
 
-    /// Tries to detach each removed node. Returns the first error.
-    async fn try_detach_all(&self, place: &Place) -> Result<(), ShardsError> {
-        let Some(stored) = self.here(place).await? else {
-            return Ok(());
-        };
-        let mut result = Ok(());
-        for node in &stored.document.leaving {
-            let detached = match self.try_detach(place, &stored.document, node).await {
-                Ok(true) => {
-                    let id = std::slice::from_ref(&node.id);
-                    self.clear_leaving(place, id).await
-                }
-                Ok(false) => Ok(()),
-                Err(error) => Err(error),
-            };
-            result = result.and(detached);
-        }
-        result
-    }
-
-    /// Detaches a removed node. Returns whether this is finished: it is detached, or another server runs at
-    /// its address.
-    async fn try_detach(
-        &self,
-        place: &Place,
-        cluster: &Cluster,
-        node: &Node,
-    ) -> Result<bool, ShardsError> {
-        let key = keys::address(&node.addr);
-        let owner: Option<Stored<Owner>> =
-            self.documents.load(&key, Consistency::Linearizable).await?;
-        if owner.is_some() {
-            return Ok(true);
-        }
-        match self.probe(cluster, node).await {
-            Ok(probe) if probe.id.as_ref() == Some(&node.id) => {}
-            Ok(_) | Err(NodeError::Stranger(_)) => return Ok(true),
-            Err(_) => return Ok(false),
-        }
-        let rest = self.topology(place, cluster).await;
-        let gone = self.detach(cluster.engine, node, &rest);
-        match timeout(PATIENCE, gone).await {
-            Ok(Ok(())) => {
-                tracing::info!(addr = %node.addr, "detached a removed node");
-                Ok(true)
+/// Tries to detach each removed node. Returns the first error.
+async fn try_detach_all(
+    store: &ClusterStore,
+    nodes: &Nodes,
+    place: &Place,
+) -> Result<(), ShardsError> {
+    let Some(stored) = store.here(place).await? else {
+        return Ok(());
+    };
+    let mut result = Ok(());
+    for node in &stored.document.leaving {
+        let detached = match try_detach(store, nodes, place, &stored.document, node).await {
+            Ok(true) => {
+                store
+                    .clear_leaving(place, std::slice::from_ref(&node.id))
+                    .await
             }
-            Ok(Err(ShardsError::Node {
-                error: NodeError::Unreachable(_),
-                ..
-            }))
-            | Err(_) => Ok(false),
-            Ok(Err(error)) => Err(error),
+            other => other.map(drop),
+        };
+        result = result.and(detached);
+    }
+    result
+}
+
+/// Detaches a removed node. Returns whether this is finished: it is detached, or another server runs at
+/// its address.
+async fn try_detach(
+    store: &ClusterStore,
+    nodes: &Nodes,
+    place: &Place,
+    cluster: &Cluster,
+    node: &Node,
+) -> Result<bool, ShardsError> {
+    let key = keys::address(&node.addr);
+    let owner: Option<Stored<Owner>> = store.load(&key, Consistency::Linearizable).await?;
+    if owner.is_some() {
+        return Ok(true);
+    }
+    match nodes.probe(cluster, node).await {
+        Ok(probe) if probe.id.as_ref() == Some(&node.id) => {}
+        Ok(_) | Err(NodeError::Stranger(_)) => return Ok(true),
+        Err(_) => return Ok(false),
+    }
+    let rest = nodes.desired(place, cluster).await;
+    let gone = nodes.detach(node, &rest);
+    match timeout(PATIENCE, gone).await {
+        Ok(Ok(())) => {
+            tracing::info!(addr = %node.addr, "detached a removed node");
+            Ok(true)
         }
+        Ok(Err(ShardsError::Node {
+            error: NodeError::Unreachable(_),
+            ..
+        }))
+        | Err(_) => Ok(false),
+        Ok(Err(error)) => Err(error),
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{HashSet, VecDeque};
 
 use portolan_engine::{EngineKind, NodeAddr, NodeId, Role, SLOTS, SlotSet, even_split};
 
-use super::{Cluster, NewNode, Node, Shard};
+use super::{Cluster, Handover, NewNode, Node, Shard};
 use crate::error::ShardsError;
 use crate::options::ClusterSettings;
 
@@ -81,7 +81,7 @@ impl Cluster {
                 Some(at) => {
                     let old = former.swap_remove(at);
                     (shard.id, shard.traits) = (old.id, old.traits);
-                    shard.forks = old.forks;
+                    (shard.forks, shard.loss) = (old.forks, old.loss);
                     let master = |nodes: &[Node]| {
                         let mut nodes = nodes.iter();
                         nodes
@@ -99,6 +99,7 @@ impl Cluster {
                             node.strayed_at = old.strayed_at;
                             node.has_synced = old.has_synced && old.role == node.role;
                             node.synced_at = old.synced_at;
+                            node.is_volatile = old.is_volatile;
                         }
                     }
                 }
@@ -271,6 +272,7 @@ impl Cluster {
             if node.id == *id {
                 node.role = Role::Master;
                 node.synced_at = version;
+                node.shared_up_to = None;
             } else if node.role == Role::Master {
                 node.role = Role::Slave;
                 node.has_synced = false;
@@ -278,11 +280,45 @@ impl Cluster {
             }
         }
         shard.is_switching = true;
+        shard.handover = None;
+        shard.loss.take_if(|loss| loss.kept_by.is_some());
         if let Some(sequence) = sequence {
             shard.forks.add(version, sequence);
         }
         self.version = version;
         Ok(())
+    }
+
+    /// Records that the history of a former master is its own from `shared` on, whatever its sequence number is. In a
+    /// group that cannot store that yet, the node is resynchronised in any case.
+    pub(crate) fn doubt_history(&mut self, id: &NodeId, shared: u64, is_upgraded: bool) {
+        self.change_node(id, |node| match is_upgraded {
+            true => node.shared_up_to = Some(shared),
+            false => (node.needs_resync, node.strayed_at) = (true, 0),
+        });
+    }
+
+    /// Fences the master of a shard, so that the replica `to` can take over without a loss.
+    pub(crate) fn begin_handover(
+        &mut self,
+        index: usize,
+        to: &NodeId,
+        timeout_ms: u64,
+        reason: String,
+    ) {
+        self.version = self.next_version();
+        self.shards[index].handover = Some(Handover {
+            to: to.clone(),
+            version: self.version,
+            timeout_ms,
+            reason,
+        });
+    }
+
+    /// Gives a fenced master its slots back.
+    pub(crate) fn abort_handover(&mut self, index: usize) {
+        self.shards[index].handover = None;
+        self.version = self.next_version();
     }
 
     /// Reverts the failover to the node `id`, which has not taken over. Returns the old master; none if

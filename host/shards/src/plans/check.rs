@@ -110,14 +110,7 @@ mod tests {
         let job = queue.get_mut(old).unwrap();
         job.enter(JobState::Done);
         job.ended_at_ms = Some(1_000);
-        let answers = Ok(Probe {
-            id: None,
-            standing: Standing::Gossip,
-            role: Role::Master,
-            is_linked: false,
-            last_contact_s: None,
-            sequence: 1,
-        });
+        let answers = Ok(Probe::new(Standing::Gossip, Role::Master, 1));
         let ids: Vec<NodeId> = cluster.nodes().map(|(_, node)| node.id.clone()).collect();
         let mut seen: HashMap<_, _> = ids.iter().map(|id| (id.clone(), answers.clone())).collect();
         let excluded = SlotSet::from("100-199".parse::<portolan_engine::SlotRange>().unwrap());

@@ -1,6 +1,5 @@
 //! Creates, shows, synchronises and deletes clusters.
 
-use std::collections::HashMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use portolan_consensus::documents::{Stored, encode, until_settled};
@@ -14,7 +13,7 @@ use crate::keys;
 use crate::model::{Cluster, NewNode, Node, Shard, no_shard};
 use crate::names::Name;
 use crate::shards::Shards;
-use crate::views::{ClusterView, NodeStatus, NodeView, ShardView};
+use crate::views::{ClusterView, NodeView, ShardView};
 
 /// Nodes to add, and the credentials that they share.
 #[derive(Clone, Default)]
@@ -71,9 +70,7 @@ impl Shards {
         let name = parse_name(&wanted.name, "name")?;
         self.namespace(&namespace).await?;
         let key = keys::cluster(&namespace, &name);
-        let known = self
-            .documents
-            .load::<Cluster>(&key, Consistency::Linearizable);
+        let known = self.store.load::<Cluster>(&key, Consistency::Linearizable);
         if known.await?.is_some() {
             return Err(ShardsError::Exists(format!(
                 "cluster {name} in namespace {namespace}"
@@ -82,7 +79,14 @@ impl Shards {
         let (kind, nodes) = self.new_nodes(&wanted.nodes, wanted.engine).await?;
         let cluster = Cluster::lay_out(kind, nodes, wanted.replicas.max(1))?;
         self.found(&namespace, &name, &cluster).await?;
-        Ok(self.push_to_all(&(namespace, name), &cluster, false).await)
+        let nodes = cluster.nodes().map(|(_, node)| node).collect();
+        Ok(Push {
+            warnings: self.nodes.warnings(&cluster, nodes).await,
+            ..self
+                .nodes
+                .push_to_all(&(namespace, name), &cluster, false)
+                .await
+        })
     }
 
     /// The names of the clusters in a namespace, in order.
@@ -115,9 +119,9 @@ impl Shards {
         reveal: bool,
     ) -> Result<(ClusterView, Cluster), ShardsError> {
         let (in_namespace, called, stored) = self.find(namespace, name).await?;
-        let (_, queue) = self.queue(&in_namespace, &called).await?;
+        let (_, queue) = self.store.queue(&in_namespace, &called).await?;
         let moving = queue.jobs.iter().find(|job| job.state.is_under_way());
-        let reveal = reveal.then_some(&self.secrets);
+        let reveal = reveal.then_some(&self.nodes.secrets);
         let view = ClusterView::of(name, &stored.document, moving, reveal)?;
         Ok((view, stored.document))
     }
@@ -139,21 +143,13 @@ impl Shards {
 
     /// Adds the current state of the nodes to a cluster's view.
     pub(super) async fn look(&self, view: &mut ClusterView, cluster: &Cluster) {
-        let seen = self.probe_all(cluster).await;
-        let sequences: HashMap<usize, u64> = cluster
-            .nodes()
-            .zip(&seen)
-            .filter(|((_, node), _)| node.role == Role::Master)
-            .filter_map(|((index, _), seen)| Some((index, seen.as_ref().ok()?.sequence)))
-            .collect();
-        let statuses = cluster.nodes().zip(seen).map(|((index, node), seen)| {
-            let master = sequences.get(&index).copied();
-            (node.id.clone(), NodeStatus::of(node, seen, master))
-        });
-        let mut statuses: HashMap<NodeId, NodeStatus> = statuses.collect();
-        for node in view.shards.iter_mut().flat_map(|shard| &mut shard.nodes) {
-            node.status = statuses.remove(&node.id);
+        let seen = self.nodes.probe_all(cluster).await;
+        for (view, shard) in view.shards.iter_mut().zip(cluster.probed(&seen)) {
+            view.add_status(shard);
         }
+        let answering = cluster.nodes().zip(&seen).filter(|(_, seen)| seen.is_ok());
+        let answering = answering.map(|((_, node), _)| node).collect();
+        view.warnings = self.nodes.warnings(cluster, answering).await;
     }
 
     /// One shard of a cluster.
@@ -194,7 +190,7 @@ impl Shards {
     /// # Errors
     /// [`ShardsError::NotFound`].
     pub async fn delete_cluster(&self, namespace: &str, name: &str) -> Result<(), ShardsError> {
-        until_settled(|| async {
+        let deleted = until_settled(|| async {
             let (namespace, name, stored) = self.find(namespace, name).await?;
             let mut holder = self.namespace(&namespace).await?;
             holder.document.clusters.remove(&name);
@@ -214,9 +210,11 @@ impl Shards {
             for key in keys::belongings(&stored.document).into_keys() {
                 txn = txn.delete(Space::Shards, key);
             }
-            Ok(self.documents.commit(txn).await.map(drop)?)
-        })
-        .await
+            self.store.commit(txn).await?;
+            Ok::<_, ShardsError>(stored.document)
+        });
+        self.nodes.let_go(&deleted.await?).await;
+        Ok(())
     }
 
     /// Pushes the topology to all nodes again.
@@ -231,7 +229,10 @@ impl Shards {
     ) -> Result<Push, ShardsError> {
         let (namespace, name, stored) = self.find(namespace, name).await?;
         let place = (namespace, name);
-        Ok(self.push_to_all(&place, &stored.document, force).await)
+        Ok(self
+            .nodes
+            .push_to_all(&place, &stored.document, force)
+            .await)
     }
 
     pub(crate) async fn find(
@@ -241,7 +242,7 @@ impl Shards {
     ) -> Result<(Name, Name, Stored<Cluster>), ShardsError> {
         let namespace = parse_name(namespace, "namespace")?;
         let name = parse_name(name, "cluster")?;
-        let stored = self.load(&namespace, &name).await?;
+        let stored = self.store.cluster(&namespace, &name).await?;
         Ok((namespace, name, stored))
     }
 
@@ -268,7 +269,7 @@ impl Shards {
             for (key, addr) in keys::belongings(cluster) {
                 txn = self.take(txn, namespace, name, &key, addr).await?;
             }
-            Ok(self.documents.commit(txn).await.map(drop)?)
+            Ok(self.store.commit(txn).await.map(drop)?)
         })
         .await
     }

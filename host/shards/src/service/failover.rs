@@ -1,33 +1,93 @@
 //! Manual failover: the replica has all writes that its master acknowledged, or nothing changes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use portolan_consensus::documents::{Stored, until_settled};
-use portolan_engine::{NodeError, NodeId, Role};
+use portolan_consensus::documents::until_settled;
+use portolan_engine::{NodeId, Peer, Probe, Role};
 use tokio::time::{Instant, sleep};
 
 use super::Push;
-use crate::control::{Refusal, Seen, given_up, is_following, most_advanced, note_versions};
+use crate::control::{
+    candidate, given_up, is_barred, master_sequence, note_versions, peers_object,
+};
 use crate::error::ShardsError;
-use crate::events::EventKind;
-use crate::migration::Job;
+use crate::events::{EventKind, NewEvent};
 use crate::model::{Cluster, Node};
 use crate::names::Place;
+use crate::probed::ProbedShard;
 use crate::shards::Shards;
 
-/// How long the master's writes are paused at most during a manual failover.
-const PAUSE: Duration = Duration::from_secs(5);
-/// How long the replica may take to catch up while the master's writes are paused.
+/// How long the replica may take to catch up, unless the request says so.
 const CATCH_UP: Duration = Duration::from_secs(1);
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+/// How long the master's writes are paused at most, unless the request says so.
+const PAUSE: Duration = Duration::from_secs(5);
+/// The longest time that a request can ask for, in milliseconds.
+const MOST_MS: u64 = 60_000;
+pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(10);
+
+/// How a master is replaced.
+#[derive(Debug, Clone, Default)]
+pub struct FailoverRequest {
+    /// The id of the replica that takes over; none for the one with the most data.
+    pub preferred: Option<String>,
+    /// Replaces a master that does not answer, too, and gives up the writes that the replica does not have. It does
+    /// not wait for migrations from or to the shard.
+    pub force: bool,
+    /// Gives up the writes that the replica has not got after `sync_timeout_ms`, instead of changing nothing.
+    pub force_on_timeout: bool,
+    /// How long the replica may take to catch up; 0 for one second.
+    pub sync_timeout_ms: u64,
+    /// How long a Kvrocks master that can pause lets its clients wait, at most; 0 for five seconds.
+    pub pause_timeout_ms: u64,
+}
+
+impl FailoverRequest {
+    fn check(&self) -> Result<(), ShardsError> {
+        let times = [
+            ("sync_timeout_ms", self.sync_timeout_ms),
+            ("pause_timeout_ms", self.pause_timeout_ms),
+        ];
+        match times.into_iter().find(|(_, ms)| *ms > MOST_MS) {
+            Some((name, ms)) => Err(ShardsError::invalid(
+                format!("options.{name}"),
+                format!("{ms} is more than {MOST_MS}"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn sync_timeout(&self) -> Duration {
+        or_default(self.sync_timeout_ms, CATCH_UP)
+    }
+
+    pub(super) fn pause_timeout(&self) -> Duration {
+        or_default(self.pause_timeout_ms, PAUSE)
+    }
+}
+
+fn or_default(ms: u64, default: Duration) -> Duration {
+    if ms == 0 {
+        default
+    } else {
+        Duration::from_millis(ms)
+    }
+}
+
+/// A failover that was checked, with the cluster that it is based on.
+#[derive(Clone, Copy)]
+pub(super) struct Failover<'a> {
+    pub(super) shards: &'a Shards,
+    pub(super) place: &'a Place,
+    pub(super) cluster: &'a Cluster,
+    pub(super) index: usize,
+    pub(super) master: &'a Node,
+    pub(super) replica: &'a Node,
+    pub(super) request: &'a FailoverRequest,
+}
 
 impl Shards {
-    /// Makes a replica the master. The old master's writes are paused until the replica has all of them.
-    /// Returns the id of the new master.
-    ///
-    /// With `force`, a master that does not answer is replaced too, and the writes that the replica does not
-    /// have are lost. If the master's release is too old to pause writes, those that it accepts during the
-    /// change are lost too. So may be writes to slots that a migration is moving from or to the shard.
+    /// Makes a replica the master, once it has all writes of the old one. Returns the id of the new master.
     ///
     /// # Errors
     /// [`ShardsError`]. The master has not changed then.
@@ -36,344 +96,326 @@ impl Shards {
         namespace: &str,
         name: &str,
         index: usize,
-        preferred: Option<&str>,
-        force: bool,
+        request: &FailoverRequest,
     ) -> Result<(NodeId, Push), ShardsError> {
-        let (namespace, name, mut stored) = self.find(namespace, name).await?;
-        let place = (namespace, name);
-        let shard = stored.document.shard(index)?;
-        let master = shard
-            .master()
-            .cloned()
+        request.check()?;
+        let (namespace, name, stored) = self.find(namespace, name).await?;
+        let (place, mut cluster) = ((namespace, name), stored.document);
+        cluster.shard(index)?;
+        let seen = self.nodes.probe_all(&cluster).await;
+        note_versions(&mut cluster, &seen);
+        let shard = cluster.probed(&seen).nth(index);
+        let (shard, (master, here)) = shard
+            .and_then(|shard| Some((shard, shard.master()?)))
             .ok_or_else(|| ShardsError::Conflict(format!("shard {index} has no master")))?;
-        if !force {
-            self.nothing_moves(&place, &stored.document, index).await?;
+        let mut views = BTreeMap::new();
+        for (node, _) in shard.answering() {
+            views.insert(node.id.clone(), self.nodes.peers(&cluster, node).await);
         }
-        let probes = self.probe_all(&stored.document).await;
-        note_versions(&mut stored.document, &probes);
-        let replica = match preferred {
-            Some(id) => self.preferred(&stored.document, index, id, &probes)?,
-            None => chosen(&stored.document, index, &master, &probes)?,
+        let (replica, theirs) = match &request.preferred {
+            Some(id) => preferred(shard, id)?,
+            None => chosen(shard, &views)?,
         };
-        let here = seen(&stored.document, &probes, &master.id);
-        let master_answers = here.is_some_and(Result::is_ok);
-        if let Some(Err(error)) = here {
-            if !force {
+        let failover = Failover {
+            shards: self,
+            place: &place,
+            cluster: &cluster,
+            index,
+            master,
+            replica,
+            request,
+        };
+        failover.check(&cluster).await?;
+        if !shard.shard.is_followed_by(theirs) {
+            return Err(failover.not_following());
+        }
+        let has_lost = shard
+            .shard
+            .loss
+            .as_ref()
+            .is_some_and(|it| it.kept_by.is_some());
+        let pushed = match here {
+            Err(error) if !request.force => {
                 return Err(ShardsError::Conflict(format!(
                     "the master {} {error}, so it is unknown whether {} has all writes that it \
                      acknowledged: wait for the automatic failover, or set \"force\": true",
                     master.addr, replica.addr
                 )));
             }
-            let objection = self.objection(&stored.document, index, &master, &probes);
-            if let Some(objection) = objection.await {
+            Err(error) => {
+                let has_ended = self
+                    .nodes
+                    .engines
+                    .of(cluster.engine)
+                    .has_ended(&master.addr)
+                    .await;
+                if let Some(objection) = peers_object(&cluster, shard, &views, has_ended) {
+                    return Err(ShardsError::Conflict(format!(
+                        "the master {} {error}; but {objection}; nothing was changed: try again when the \
+                         other nodes mark it as failed too",
+                        master.addr
+                    )));
+                }
+                failover.replace(theirs.sequence).await?
+            }
+            Ok(_) if theirs.is_held && (has_lost || request.force) => {
+                failover.replace(theirs.sequence).await?
+            }
+            Ok(_) if theirs.is_held => {
                 return Err(ShardsError::Conflict(format!(
-                    "the master {} {error}; but {objection}; nothing was changed: try again when the other \
-                     nodes mark it as failed too",
+                    "{} was restarted, and its data is being checked; nothing was changed: try again",
                     master.addr
                 )));
             }
-        }
-        let change = Change {
-            place: &place,
-            stored: &stored,
-            index,
-            master: &master,
-            replica: &replica,
-            force,
+            Ok(_) if cluster.engine.hands_over() => failover.let_nodes_hand_over().await?,
+            Ok(ours) => failover.hand_over(ours).await?,
         };
-        if !master_answers {
-            let probe = seen(&stored.document, &probes, &replica.id);
-            let Some(Ok(probe)) = probe.filter(|seen| {
-                let probe = seen.as_ref();
-                probe.is_ok_and(|probe| is_following(&stored.document, probe))
-            }) else {
-                return Err(not_following(&replica, &master));
-            };
-            let had = self.master_sequence(&place, &master.id).await;
-            let given_up = given_up(stored.document.engine, had, probe.sequence);
-            let after = self.switch_to(&change, probe.sequence, &given_up).await?;
-            let pushed = self.push_to_all(&place, &after, false).await;
-            self.has_taken_over(&change, &pushed).await?;
-            return Ok((replica.id, pushed));
-        }
-        if stored.document.engine.hands_over() {
-            let after = self.catch_up_and_switch(&change).await?;
-            let pushed = self.push_to_all(&place, &after, false).await;
-            self.has_taken_over(&change, &pushed).await?;
-            return Ok((replica.id, pushed));
-        }
-        let pushed = self.hold_back_and_carry_out(&change).await?;
-        Ok((replica.id, pushed))
+        Ok((replica.id.clone(), pushed))
     }
+}
 
-    /// Checks that a replica which takes over on its own has done so. If not, the old master stays the
-    /// master.
-    async fn has_taken_over(&self, change: &Change<'_>, pushed: &Push) -> Result<(), ShardsError> {
-        let Change {
-            place,
-            stored,
-            index,
-            replica,
-            ..
-        } = *change;
-        if !stored.document.engine.hands_over() {
-            return Ok(());
-        }
-        let mut failed = pushed.failed.iter();
-        let Some(failed) = failed.find(|failed| failed.addr == replica.addr) else {
-            return Ok(());
-        };
-        let probe = self.probe(&stored.document, replica).await;
-        if probe.is_ok_and(|probe| probe.role == Role::Master) {
-            return Ok(());
-        }
-        let now = self.load(&place.0, &place.1).await?;
-        let mut after = now.document.clone();
-        let Some(master) = after.take_back(index, &replica.id) else {
+impl Failover<'_> {
+    /// An error if something else is happening to the shard.
+    async fn check(self, cluster: &Cluster) -> Result<(), ShardsError> {
+        let index = self.index;
+        if cluster.shard(index)?.handover.is_some() && !self.request.force {
             return Err(ShardsError::Conflict(format!(
-                "{} has not taken over: {}; check which node is the master now",
-                replica.addr, failed.reason
+                "shard {index} is changing its master already"
             )));
-        };
-        let text = format!(
-            "{} has not taken over shard {index}, and {} is still its master: {}",
-            replica.addr, master.addr, failed.reason
-        );
-        let event = (EventKind::FailoverRefused, text.clone());
-        self.amend(place, &now, after, &[event]).await?;
-        Err(ShardsError::Conflict(text))
-    }
-
-    /// An error if slots are moving to or from a shard.
-    pub(crate) async fn nothing_moves(
-        &self,
-        place: &Place,
-        cluster: &Cluster,
-        index: usize,
-    ) -> Result<(), ShardsError> {
-        let (_, queue) = self.queue(&place.0, &place.1).await?;
+        }
+        let (_, queue) = self
+            .shards
+            .store
+            .queue(&self.place.0, &self.place.1)
+            .await?;
         let mut jobs = queue.jobs.iter().filter(|job| job.state.is_under_way());
-        let concerns = |job: &&Job| {
-            let from = cluster.owner(job.slots);
-            from == Some(index) || cluster.index_of(job.target) == Some(index)
-        };
-        match jobs.find(concerns) {
-            Some(job) => Err(ShardsError::Conflict(format!(
-                "migration {} from or to shard {index} is under way: wait for it; with \"force\": \
-                 true, writes to the slots {} can be lost",
+        match jobs.find(|job| job.concerns(cluster, index)) {
+            Some(job) if !self.request.force => Err(ShardsError::Conflict(format!(
+                "migration {} from or to shard {index} is under way: wait for it, or interrupt the move of \
+                 the slots {} with \"force\": true",
                 job.id, job.slots
             ))),
-            None => Ok(()),
+            _ => Ok(()),
         }
     }
 
-    /// Pauses the master's writes until both the master and the replica know their new roles. The other nodes
-    /// learn of the change afterwards, so they do not prolong the pause.
-    async fn hold_back_and_carry_out(&self, change: &Change<'_>) -> Result<Push, ShardsError> {
-        let Change {
-            place,
-            stored,
-            master,
-            replica,
-            force,
-            ..
-        } = *change;
-        let access = self.secrets.access(master)?;
-        let engine = self.engines.of(stored.document.engine);
-        let is_held = match engine.pause(&access, PAUSE).await {
-            Ok(()) => true,
-            Err(NodeError::TooOld(_)) if force => false,
-            Err(NodeError::TooOld(reason)) => {
-                return Err(ShardsError::Conflict(format!(
-                    "{} {reason}; writes that it acknowledges while {} takes over could be lost: upgrade \
-                     it, or set \"force\": true, which continues at a moment when the replica has \
-                     everything",
-                    master.addr, replica.addr
-                )));
-            }
-            Err(error) => return Err(ShardsError::node(&master.addr)(error)),
-        };
-        let is_concerned = |node: &Node| node.id == master.id || node.id == replica.id;
-        let switched = match self.catch_up_and_switch(change).await {
-            Ok(after) => {
-                let pushed = self.push_to(place, &after, false, is_concerned).await;
-                Ok((after, pushed))
-            }
-            Err(error) => Err(error),
-        };
-        if is_held && let Err(error) = engine.resume(&access).await {
-            tracing::warn!(addr = %master.addr, %error, "could not resume writes; they resume after {PAUSE:?}");
-        }
-        let (after, pushed) = switched?;
-        let others = self.push_to(place, &after, false, |node| !is_concerned(node));
-        Ok(pushed.and(others.await))
-    }
-
-    async fn catch_up_and_switch(&self, change: &Change<'_>) -> Result<Cluster, ShardsError> {
-        let cluster = &change.stored.document;
-        let sequence = self
-            .caught_up(cluster, change.master, change.replica)
-            .await?;
-        self.switch_to(change, sequence, "").await
-    }
-
-    /// Commits that the replica, whose sequence number is `sequence`, is the master. No node knows of it yet.
-    async fn switch_to(
-        &self,
-        change: &Change<'_>,
-        sequence: u64,
-        given_up: &str,
+    /// Commits a change of the shard, unless its topology has changed since it was checked. No node knows of it yet.
+    pub(super) async fn commit(
+        self,
+        change: impl Fn(&mut Cluster) -> Result<Vec<NewEvent>, ShardsError> + Send + Sync,
     ) -> Result<Cluster, ShardsError> {
-        let Change {
-            place,
-            stored,
-            index,
-            master,
-            replica,
-            force,
-        } = *change;
-        let text = format!(
-            "{} takes over shard {index} from {}, as requested{given_up}",
-            replica.addr, master.addr
-        );
-        let text = &text;
+        let (store, change) = (&self.shards.store, &change);
         // The leader often updates what is known of the nodes. Such a change is no reason to abort.
         until_settled(|| async move {
-            let mut now = self.load(&place.0, &place.1).await?;
-            if now.document.version != stored.document.version {
-                return Err(ShardsError::Conflict(format!(
-                    "the cluster has changed meanwhile, and shard {index} was not failed over: try again"
-                )));
+            let now = store.cluster(&self.place.0, &self.place.1).await?;
+            let mut after = now.document.clone();
+            let roles = |cluster: &Cluster| {
+                let nodes = cluster
+                    .shards
+                    .get(self.index)
+                    .into_iter()
+                    .flat_map(|it| &it.nodes);
+                nodes
+                    .map(|node| (node.id.clone(), node.addr.clone(), node.role))
+                    .collect::<Vec<_>>()
+            };
+            if roles(&after) != roles(self.cluster) {
+                return Err(self.overtaken());
             }
-            if !force {
-                // One may have started since the first look. A later start writes the cluster, and wins the race.
-                self.nothing_moves(place, &now.document, index).await?;
+            // A migration may have started since the first look. A later start writes the cluster, and wins the race.
+            self.check(&after).await?;
+            for (_, node) in self.cluster.nodes() {
+                after.change_node(&node.id, |now| now.version_ahead = node.version_ahead);
             }
-            for (_, node) in stored.document.nodes() {
-                now.document
-                    .change_node(&node.id, |now| now.version_ahead = node.version_ahead);
-            }
-            let (to, text) = (&replica.id, text.clone());
-            let after = self.switch(place, &now, index, to, Some(sequence), text);
-            Ok(after.await?.document)
+            let events = change(&mut after)?;
+            Ok(store
+                .amend(self.place, &now, after, &events)
+                .await?
+                .document)
         })
         .await
     }
 
-    /// The node with the requested id, if it can become the master.
-    fn preferred(
-        &self,
-        cluster: &Cluster,
-        index: usize,
-        id: &str,
-        probes: &[Seen],
-    ) -> Result<Node, ShardsError> {
-        let at = "preferred_node_id";
-        let id: NodeId = id.parse().map_err(ShardsError::bad_name(at))?;
-        let node = cluster
-            .shard(index)?
-            .nodes
-            .iter()
-            .find(|node| node.id == id)
-            .ok_or_else(|| {
-                ShardsError::invalid(at, format!("no node of shard {index} has the id {id}"))
-            })?;
-        if node.role == Role::Master {
-            let text = format!("{} is the master already", node.addr);
-            return Err(ShardsError::invalid(at, text));
-        }
-        if node.needs_resync {
-            let text = format!(
-                "{} keeps writes that its master does not have: it has to be resynchronised first",
-                node.addr
-            );
-            return Err(ShardsError::invalid(at, text));
-        }
-        if let Some(Err(error)) = seen(cluster, probes, &node.id) {
-            return Err(ShardsError::node(&node.addr)(error.clone()));
-        }
-        Ok(node.clone())
+    /// Makes the replica, whose sequence number is `sequence`, the master of a cluster. Returns the events. `had` is
+    /// what is known of the old master's sequence number, if the replica may not have all of its writes.
+    pub(super) fn promote(
+        self,
+        cluster: &mut Cluster,
+        sequence: u64,
+        had: Option<Option<u64>>,
+    ) -> Result<Vec<NewEvent>, ShardsError> {
+        cluster.promote(self.index, &self.replica.id, Some(sequence))?;
+        let (given_up, lost) = had
+            .map(|had| given_up(cluster.engine, self.index, had, sequence))
+            .unwrap_or_default();
+        let text = format!(
+            "{} takes over shard {} from {}, as requested{given_up}",
+            self.replica.addr, self.index, self.master.addr
+        );
+        Ok([(EventKind::Failover, text)]
+            .into_iter()
+            .chain(lost)
+            .collect())
     }
 
-    /// Waits until a replica has all data of its master, and returns the sequence number.
-    async fn caught_up(
-        &self,
-        cluster: &Cluster,
-        master: &Node,
-        replica: &Node,
-    ) -> Result<u64, ShardsError> {
-        let deadline = Instant::now() + CATCH_UP;
+    /// Replaces a master that is down, or has less than the replica.
+    async fn replace(self, sequence: u64) -> Result<Push, ShardsError> {
+        let Shards { store, nodes, .. } = self.shards;
+        let had = master_sequence(store, self.place, &self.master.id).await;
+        let after = self.commit(|cluster| {
+            let loss = cluster.shards[self.index].loss.as_ref();
+            if loss.is_some_and(|loss| loss.kept_by.is_some()) {
+                cluster.doubt_history(&self.master.id, 0, true);
+            }
+            self.promote(cluster, sequence, Some(had))
+        });
+        let pushed = nodes.push_to_all(self.place, &after.await?, false).await;
+        self.has_taken_over(pushed).await
+    }
+
+    /// Has Redis or Valkey nodes change their roles: the master pauses its writes until the replica has them.
+    async fn let_nodes_hand_over(self) -> Result<Push, ShardsError> {
+        let nodes = &self.shards.nodes;
+        let (ours, theirs) = self
+            .wait_until(|ours, theirs| theirs.sequence >= ours.sequence)
+            .await?;
+        let is_behind = theirs.sequence < ours.sequence;
+        let had = is_behind.then_some(Some(ours.sequence));
+        let after = self
+            .commit(|cluster| self.promote(cluster, theirs.sequence, had))
+            .await?;
+        if is_behind {
+            let access = nodes.secrets.access(self.replica)?;
+            // If this fails, the push tries the other way, and says why that fails.
+            let _ = nodes.engines.of(after.engine).take_over(&access).await;
+        }
+        self.has_taken_over(nodes.push_to_all(self.place, &after, false).await)
+            .await
+    }
+
+    /// Checks that a replica which takes over on its own has done so. If not, the old master stays the master.
+    async fn has_taken_over(self, pushed: Push) -> Result<Push, ShardsError> {
+        let Self { index, replica, .. } = self;
+        if !self.cluster.engine.hands_over() {
+            return Ok(pushed);
+        }
+        let probe = self.shards.nodes.probe(self.cluster, replica).await;
+        if probe.is_ok_and(|probe| probe.role == Role::Master) {
+            return Ok(pushed);
+        }
+        let failed = pushed
+            .failed
+            .iter()
+            .find(|failed| failed.addr == replica.addr);
+        let reason = failed.map_or("it is still a replica", |failed| &failed.reason);
+        let text = format!(
+            "{} has not taken over shard {index}, and {} is still its master: {reason}",
+            replica.addr, self.master.addr
+        );
+        let reverted = self.shards.store.update(self.place, |cluster| {
+            match cluster.take_back(index, &replica.id) {
+                Some(_) => Ok(vec![(EventKind::FailoverRefused, text.clone())]),
+                None => Err(ShardsError::Conflict(format!(
+                    "{} has not taken over: {reason}; check which node is the master now",
+                    replica.addr
+                ))),
+            }
+        });
+        reverted.await?;
+        Err(ShardsError::Conflict(text))
+    }
+
+    /// Probes the master and then the replica until `is_done`, and returns the last probes. If the time is up, that
+    /// is an error unless the request gives up the rest.
+    pub(super) async fn wait_until(
+        self,
+        is_done: impl Fn(&Probe, &Probe) -> bool + Send,
+    ) -> Result<(Probe, Probe), ShardsError> {
+        let patience = self.request.sync_timeout();
+        let deadline = Instant::now() + patience;
         let ask = async |node: &Node| {
-            let seen = self.probe(cluster, node).await;
+            let seen = self.shards.nodes.probe(self.cluster, node).await;
             seen.map_err(ShardsError::node(&node.addr))
         };
         loop {
-            let goal = ask(master).await?.sequence;
-            let probe = ask(replica).await?;
-            if !is_following(cluster, &probe) {
-                return Err(not_following(replica, master));
+            let (ours, theirs) = (ask(self.master).await?, ask(self.replica).await?);
+            if is_done(&ours, &theirs) {
+                return Ok((ours, theirs));
             }
-            let has = probe.sequence;
-            if has >= goal {
-                return Ok(has);
+            if Instant::now() > deadline && self.request.force_on_timeout {
+                return Ok((ours, theirs));
             }
             if Instant::now() > deadline {
                 return Err(ShardsError::Conflict(format!(
-                    "{} is {} writes behind {} and did not catch up within {} ms; nothing was changed",
-                    replica.addr,
-                    goal - has,
-                    master.addr,
-                    CATCH_UP.as_millis()
+                    "{} is {} {} behind {} and did not catch up within {} ms; nothing was changed",
+                    self.replica.addr,
+                    ours.sequence.saturating_sub(theirs.sequence),
+                    self.cluster.engine.unit_of_lag(),
+                    self.master.addr,
+                    patience.as_millis()
                 )));
             }
             sleep(LOOK_AGAIN).await;
         }
     }
+
+    pub(super) fn overtaken(self) -> ShardsError {
+        ShardsError::Conflict(format!(
+            "the cluster has changed meanwhile, and shard {} was not failed over: try again",
+            self.index
+        ))
+    }
+
+    fn not_following(self) -> ShardsError {
+        ShardsError::Conflict(format!(
+            "{} does not know yet that it is a replica of {}, so their data cannot be compared; nothing was \
+             changed",
+            self.replica.addr, self.master.addr
+        ))
+    }
 }
 
-fn not_following(replica: &Node, master: &Node) -> ShardsError {
-    ShardsError::Conflict(format!(
-        "{} does not know yet that it is a replica of {}, so their data cannot be compared; nothing was \
-         changed",
-        replica.addr, master.addr
-    ))
-}
-
-/// A decided failover, with the stored cluster that it is based on.
-struct Change<'a> {
-    place: &'a Place,
-    stored: &'a Stored<Cluster>,
-    index: usize,
-    master: &'a Node,
-    replica: &'a Node,
-    force: bool,
-}
-
-/// The probe of a node; `probes` are in the order of [`Cluster::nodes`].
-fn seen<'a>(cluster: &Cluster, probes: &'a [Seen], id: &NodeId) -> Option<&'a Seen> {
-    let at = cluster.nodes().position(|(_, node)| node.id == *id)?;
-    probes.get(at)
+/// The node with the requested id, if it can become the master.
+fn preferred<'a>(shard: ProbedShard<'a>, id: &str) -> Result<(&'a Node, &'a Probe), ShardsError> {
+    let at = "preferred_node_id";
+    let id: NodeId = id.parse().map_err(ShardsError::bad_name(at))?;
+    let (node, seen) = shard.node(&id).ok_or_else(|| {
+        ShardsError::invalid(
+            at,
+            format!("no node of shard {} has the id {id}", shard.index),
+        )
+    })?;
+    if node.role == Role::Master {
+        let text = format!("{} is the master already", node.addr);
+        return Err(ShardsError::invalid(at, text));
+    }
+    if node.needs_resync {
+        let text = format!(
+            "{} keeps writes that its master does not have: it has to be resynchronised first",
+            node.addr
+        );
+        return Err(ShardsError::invalid(at, text));
+    }
+    let probe = seen
+        .as_ref()
+        .map_err(|error| ShardsError::node(&node.addr)(error.clone()))?;
+    Ok((node, probe))
 }
 
 /// The replica that takes over if none is preferred. While the master answers, it may be one that was never
 /// seen with all data: it has to catch up anyway.
-fn chosen(
-    cluster: &Cluster,
-    index: usize,
-    master: &Node,
-    probes: &[Seen],
-) -> Result<Node, ShardsError> {
-    let answers = |node: &Node| seen(cluster, probes, &node.id).is_some_and(Result::is_ok);
-    match most_advanced(cluster, index, probes, Some(0)) {
-        Ok((node, _)) => Ok(node.clone()),
-        Err(Refusal(reason)) => {
-            let mut nodes = cluster.shards[index].nodes.iter();
-            nodes
-                .find(|node| node.role == Role::Slave && !node.needs_resync && answers(node))
-                .filter(|_| answers(master))
-                .cloned()
-                .ok_or(ShardsError::Conflict(reason))
-        }
-    }
+fn chosen<'a>(
+    shard: ProbedShard<'a>,
+    views: &BTreeMap<NodeId, Vec<Peer>>,
+) -> Result<(&'a Node, &'a Probe), ShardsError> {
+    let best = candidate(shard, views, None);
+    let master_answers = shard.master().is_some_and(|(_, seen)| seen.is_ok());
+    let mut replicas = shard
+        .replicas()
+        .filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
+    let found = replicas.find(|(node, probe)| match &best {
+        Ok((best, _)) => best.id == node.id,
+        Err(_) => master_answers && !node.needs_resync && !is_barred(node, probe, views),
+    });
+    found.ok_or_else(|| ShardsError::Conflict(best.err().unwrap_or_default()))
 }

@@ -36,8 +36,7 @@ impl Shards {
     }
 
     async fn check_free(&self, key: &str, addr: &NodeAddr) -> Result<(), ShardsError> {
-        let owner: Option<Stored<Owner>> =
-            self.documents.load(key, Consistency::Linearizable).await?;
+        let owner: Option<Stored<Owner>> = self.store.load(key, Consistency::Linearizable).await?;
         match owner {
             Some(Stored { document, .. }) => Err(ShardsError::Exists(format!(
                 "node {addr} belongs to cluster {} in namespace {}",
@@ -89,7 +88,7 @@ impl Shards {
             let id = found.id.unwrap_or_else(NodeId::random);
             Ok(NewNode {
                 username: wanted.username(),
-                sealed_password: self.secrets.seal(&id, &wanted.password)?,
+                sealed_password: self.nodes.secrets.seal(&id, &wanted.password)?,
                 id,
                 addr,
                 created_at,
@@ -109,10 +108,10 @@ impl Shards {
         let access = wanted.access(addr);
         let inspected = match expected {
             Some(kind) => {
-                let fitness = self.engines.of(kind).inspect(&access).await;
+                let fitness = self.nodes.engines.of(kind).inspect(&access).await;
                 fitness.map(|fitness| (kind, fitness))
             }
-            None => self.engines.detect(&access).await,
+            None => self.nodes.engines.detect(&access).await,
         };
         let (kind, fitness) = inspected.map_err(ShardsError::node(addr))?;
         let Fitness {
@@ -121,7 +120,7 @@ impl Shards {
             is_empty,
         } = fitness;
         if in_cluster && is_empty && self.was_detached(kind, &access).await {
-            let reset = self.engines.of(kind).reset(&access).await;
+            let reset = self.nodes.engines.of(kind).reset(&access).await;
             reset.map_err(ShardsError::node(addr))?;
         } else if in_cluster {
             return Err(ShardsError::Conflict(format!(
@@ -134,7 +133,7 @@ impl Shards {
                 "node {addr} holds keys: empty it (FLUSHALL) or take another node"
             )));
         }
-        let probe = self.engines.of(kind).probe(&access).await;
+        let probe = self.nodes.engines.of(kind).probe(&access).await;
         let sequence = probe.map_err(ShardsError::node(addr))?.sequence;
         Ok((kind, Found { id, sequence }))
     }
@@ -142,7 +141,7 @@ impl Shards {
     /// Whether a node is alone in its cluster and owns no slots: it was removed from another cluster while it
     /// held keys.
     async fn was_detached(&self, kind: EngineKind, access: &Access) -> bool {
-        let topology = self.engines.of(kind).topology(access).await;
+        let topology = self.nodes.engines.of(kind).topology(access).await;
         topology.is_ok_and(|topology| {
             topology.is_some_and(|topology| match &topology.members[..] {
                 [alone] => alone.slots.is_empty(),

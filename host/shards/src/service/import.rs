@@ -4,11 +4,11 @@ use futures_util::future::join_all;
 use portolan_engine::{EngineKind, NodeAddr, NodeError, NodeId, Role, Topology};
 
 use super::clusters::shards_of;
-use super::push::Unreached;
 use super::{NewNodes, Push, parse_name};
-use crate::control::Seen;
 use crate::error::ShardsError;
 use crate::model::Cluster;
+use crate::nodes::Unreached;
+use crate::probed::Seen;
 use crate::shards::Shards;
 
 impl Shards {
@@ -27,7 +27,12 @@ impl Shards {
         let name = parse_name(name, "cluster")?;
         self.namespace(&namespace).await?;
         let (seed, kind, topology) = self.known_by_any(&from).await?;
-        let login = |id: &NodeId| Ok((from.username(), self.secrets.seal(id, &from.password)?));
+        let login = |id: &NodeId| {
+            Ok((
+                from.username(),
+                self.nodes.secrets.seal(id, &from.password)?,
+            ))
+        };
         let shards = shards_of(&topology, login)?;
         let mut cluster = Cluster::of(kind, topology.version, shards);
         cluster.note_removed(topology.removed.iter().cloned());
@@ -36,8 +41,10 @@ impl Shards {
                 "the cluster that {seed} describes is incomplete: {reason}; repair it before you import it"
             ))
         })?;
-        let seen = self.probe_all(&cluster).await;
-        let push = reached(&cluster, &seen)?;
+        let seen = self.nodes.probe_all(&cluster).await;
+        let mut push = reached(&cluster, &seen)?;
+        let nodes = cluster.nodes().map(|(_, node)| node).collect();
+        push.warnings = self.nodes.warnings(&cluster, nodes).await;
         self.nothing_open(&cluster).await?;
         self.found(&namespace, &name, &cluster).await?;
         Ok(push)
@@ -68,9 +75,9 @@ impl Shards {
         at: &str,
     ) -> Result<(EngineKind, Topology), ShardsError> {
         let access = from.access(seed);
-        let detected = self.engines.detect(&access).await;
+        let detected = self.nodes.engines.detect(&access).await;
         let (kind, _) = detected.map_err(ShardsError::node(seed))?;
-        let topology = self.engines.of(kind).topology(&access).await;
+        let topology = self.nodes.engines.of(kind).topology(&access).await;
         match topology.map_err(ShardsError::node(seed))? {
             Some(topology) => Ok((kind, topology)),
             None => Err(ShardsError::invalid(
@@ -83,12 +90,12 @@ impl Shards {
     /// An error if slots are half moved between masters: some of their keys are at one, the rest at the
     /// other.
     pub(super) async fn nothing_open(&self, cluster: &Cluster) -> Result<(), ShardsError> {
-        let engine = self.engines.of(cluster.engine);
+        let engine = self.nodes.engines.of(cluster.engine);
         let masters = cluster
             .nodes()
             .filter(|(_, node)| node.role == Role::Master);
         let open = masters.map(|(_, node)| async move {
-            let access = self.secrets.access(node).ok()?;
+            let access = self.nodes.secrets.access(node).ok()?;
             let slots = engine.topology(&access).await.ok()??.in_motion;
             (!slots.is_empty()).then(|| format!("{slots} at {}", node.addr))
         });

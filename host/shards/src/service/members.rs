@@ -4,13 +4,14 @@ use std::collections::{HashMap, HashSet};
 
 use portolan_consensus::documents::{encode, until_settled};
 use portolan_consensus::{Space, Txn};
-use portolan_engine::{NodeAddr, NodeId, Role, Standing, Topology};
+use portolan_engine::{NodeAddr, NodeError, NodeId, Role, Standing, Topology};
 
 use super::clusters::shards_of;
 use super::{NewNodes, Push};
 use crate::error::ShardsError;
+use crate::events::{EventKind, NewEvent};
 use crate::keys;
-use crate::model::{Cluster, Node};
+use crate::model::{Cluster, NewNode, Node, Shard};
 use crate::names::Place;
 use crate::shards::Shards;
 
@@ -25,8 +26,8 @@ impl Shards {
         name: &str,
         nodes: NewNodes,
     ) -> Result<Push, ShardsError> {
-        let kind = self.find(namespace, name).await?.2.document.engine;
-        let (_, nodes) = self.new_nodes(&nodes, Some(kind)).await?;
+        let cluster = self.find(namespace, name).await?.2.document;
+        let nodes = self.joining_nodes(&cluster, nodes).await?;
         self.change(namespace, name, |cluster| cluster.add_shard(nodes.clone()))
             .await
     }
@@ -43,7 +44,7 @@ impl Shards {
     ) -> Result<Push, ShardsError> {
         let (in_namespace, called, cluster) = self.find(namespace, name).await?;
         let id = cluster.document.shard(index)?.id;
-        let (_, queue) = self.queue(&in_namespace, &called).await?;
+        let (_, queue) = self.store.queue(&in_namespace, &called).await?;
         if let Some(job) = queue.towards(id) {
             return Err(ShardsError::Conflict(format!(
                 "migration {} moves the slots {} to shard {index}: wait for it or cancel it",
@@ -72,7 +73,7 @@ impl Shards {
     ) -> Result<Push, ShardsError> {
         let cluster = self.find(namespace, name).await?.2.document;
         cluster.shard(index)?;
-        let (_, mut nodes) = self.new_nodes(&node, Some(cluster.engine)).await?;
+        let mut nodes = self.joining_nodes(&cluster, node).await?;
         let node = nodes
             .pop()
             .ok_or_else(|| ShardsError::invalid("addr", "name the node's address"))?;
@@ -80,6 +81,34 @@ impl Shards {
             cluster.add_node(index, node.clone(), role)
         })
         .await
+    }
+
+    /// Checks nodes for a cluster. Without credentials of their own, they have none, or the cluster's.
+    async fn joining_nodes(
+        &self,
+        cluster: &Cluster,
+        mut nodes: NewNodes,
+    ) -> Result<Vec<NewNode>, ShardsError> {
+        let mut checked = self.new_nodes(&nodes, Some(cluster.engine)).await;
+        let needs_password = matches!(
+            &checked,
+            Err(ShardsError::Node {
+                error: NodeError::Password(_),
+                ..
+            })
+        );
+        if needs_password
+            && nodes.password.is_empty()
+            && let Some((_, member)) = cluster.nodes().next()
+            && let Some(password) = self.nodes.secrets.open(member)?
+        {
+            nodes.password = password;
+            if nodes.username.is_empty() {
+                nodes.username = member.username.clone().unwrap_or_default();
+            }
+            checked = self.new_nodes(&nodes, Some(cluster.engine)).await;
+        }
+        Ok(checked?.1)
     }
 
     /// Removes a replica from a shard. The replica forgets the cluster.
@@ -122,7 +151,7 @@ impl Shards {
             addr: addr.clone(),
             ..node.clone()
         };
-        let probe = self.ask(&cluster, &moved).await;
+        let probe = self.nodes.ask(&cluster, &moved).await;
         let there = probe.map_err(ShardsError::node(&addr))?.id;
         if there.as_ref() != Some(&id) {
             let there = there.map_or_else(|| "no id".to_owned(), |id| format!("the id {id}"));
@@ -144,7 +173,7 @@ impl Shards {
     /// [`ShardsError::Conflict`] while slots are moving, or if the reported topology is incomplete.
     pub async fn adopt(&self, namespace: &str, name: &str) -> Result<Push, ShardsError> {
         let (in_namespace, called, stored) = self.find(namespace, name).await?;
-        let (_, queue) = self.queue(&in_namespace, &called).await?;
+        let (_, queue) = self.store.queue(&in_namespace, &called).await?;
         if let Some(job) = queue.jobs.iter().find(|job| job.state.is_under_way()) {
             return Err(ShardsError::Conflict(format!(
                 "migration {} is under way: wait for it, then adopt",
@@ -157,7 +186,7 @@ impl Shards {
         let (username, password) = match cluster.nodes().next() {
             Some((_, node)) => (
                 node.username.clone(),
-                self.secrets.open(node)?.unwrap_or_default(),
+                self.nodes.secrets.open(node)?.unwrap_or_default(),
             ),
             None => Default::default(),
         };
@@ -165,7 +194,7 @@ impl Shards {
             cluster.nodes().map(|(_, node)| (&node.id, node)).collect();
         let login = |id: &NodeId| match known.get(id) {
             Some(node) => Ok((node.username.clone(), node.sealed_password.clone())),
-            None => Ok((username.clone(), self.secrets.seal(id, &password)?)),
+            None => Ok((username.clone(), self.nodes.secrets.seal(id, &password)?)),
         };
         let shards = shards_of(&topology, login)?;
         let adopt = |cluster: &mut Cluster| {
@@ -179,15 +208,16 @@ impl Shards {
             })
         };
         // A node that the others no longer know may belong to another cluster by now, so it is not detached.
-        let (place, _, after) = self.store(namespace, name, adopt).await?;
-        Ok(self.push_to_all(&place, &after, false).await)
+        let (place, _, after) = self.commit_change(namespace, name, adopt).await?;
+        Ok(self.nodes.push_to_all(&place, &after, false).await)
     }
 
     /// The topology with the highest version among the nodes; that of a master if the nodes have no versions.
     async fn newest_topology(&self, cluster: &Cluster) -> Result<Topology, ShardsError> {
-        let seen = self.probe_all(cluster).await;
+        let seen = self.nodes.probe_all(cluster).await;
         let candidates = cluster.nodes().zip(&seen).filter_map(|((_, node), seen)| {
-            let probe = seen.as_ref().ok()?;
+            // The topology of a held replica does not name its master.
+            let probe = seen.as_ref().ok().filter(|probe| !probe.is_held)?;
             let version = match probe.standing {
                 Standing::At(version) => version,
                 Standing::Gossip => u64::from(probe.role == Role::Master),
@@ -198,8 +228,13 @@ impl Shards {
         let newest = candidates.max_by_key(|(version, _)| *version);
         let (_, node) = newest
             .ok_or_else(|| ShardsError::Conflict("no node that answers knows a topology".into()))?;
-        let access = self.secrets.access(node)?;
-        let topology = self.engines.of(cluster.engine).topology(&access).await;
+        let access = self.nodes.secrets.access(node)?;
+        let topology = self
+            .nodes
+            .engines
+            .of(cluster.engine)
+            .topology(&access)
+            .await;
         let topology = topology.map_err(ShardsError::node(&node.addr))?;
         topology.ok_or_else(|| ShardsError::Conflict(format!("{} is in no cluster", node.addr)))
     }
@@ -220,16 +255,17 @@ impl Shards {
             cluster.leaving.extend(gone);
             Ok(())
         };
-        let (place, before, after) = self.store(namespace, name, removing).await?;
-        let mut push = self.push_to_all(&place, &after, false).await;
+        let (place, before, after) = self.commit_change(namespace, name, removing).await?;
+        let mut push = self.nodes.push_to_all(&place, &after, false).await;
+        push.warnings = self.nodes.warnings(&after, gone(&after, &before)).await;
         let gone = gone(&before, &after);
-        let unreached = self.detach_all(&place, &after, gone.clone()).await;
+        let unreached = self.nodes.detach_all(&place, &after, gone.clone()).await;
         let told = gone.iter().filter(|node| {
             let mut unreached = unreached.iter();
             !unreached.any(|unreached| unreached.addr == node.addr)
         });
         let told: Vec<NodeId> = told.map(|node| node.id.clone()).collect();
-        if let Err(error) = self.clear_leaving(&place, &told).await {
+        if let Err(error) = self.store.clear_leaving(&place, &told).await {
             // The leader detaches them again, which is harmless.
             tracing::warn!(%error, cluster = %place.1, "could not store that removed nodes were detached");
         }
@@ -239,7 +275,7 @@ impl Shards {
 
     /// Changes a cluster and its claimed addresses in the store. Returns the cluster before and after the
     /// change.
-    pub(super) async fn store(
+    pub(super) async fn commit_change(
         &self,
         namespace: &str,
         name: &str,
@@ -262,27 +298,59 @@ impl Shards {
             for key in had.keys().filter(|key| !has.contains_key(*key)) {
                 txn = txn.delete(Space::Shards, key.as_str());
             }
-            self.documents.commit(txn).await?;
-            Ok::<_, ShardsError>(((namespace, name), before, after))
+            let place = (namespace, name);
+            self.store
+                .commit_with(&place, txn, &membership_events(&before, &after))
+                .await?;
+            Ok::<_, ShardsError>((place, before, after))
         })
         .await
     }
+}
 
-    /// Removes detached nodes from the list of nodes to detach.
-    pub(crate) async fn clear_leaving(
-        &self,
-        place: &Place,
-        ids: &[NodeId],
-    ) -> Result<(), ShardsError> {
-        if ids.is_empty() {
-            return Ok(());
+/// The events for shards and nodes that were added or removed.
+fn membership_events(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
+    let mut events = vec![];
+    let sides = [
+        (
+            after,
+            before,
+            "added",
+            "to",
+            EventKind::ShardAdded,
+            EventKind::NodeAdded,
+        ),
+        (
+            before,
+            after,
+            "removed",
+            "from",
+            EventKind::ShardRemoved,
+            EventKind::NodeRemoved,
+        ),
+    ];
+    for (with, without, verb, preposition, of_shard, of_node) in sides {
+        for (index, shard) in with.shards.iter().enumerate() {
+            let other: Option<&Shard> = without.index_of(shard.id).map(|at| &without.shards[at]);
+            let is_there =
+                |node: &Node| other.is_some_and(|it| it.nodes.iter().any(|it| it.id == node.id));
+            let nodes = shard.nodes.iter().filter(|node| !is_there(node));
+            let addrs: Vec<&str> = nodes.map(|node| node.addr.as_str()).collect();
+            match other {
+                None => events.push((
+                    of_shard,
+                    format!("shard {index} was {verb}, with {}", addrs.join(", ")),
+                )),
+                Some(_) => events.extend(addrs.iter().map(|addr| {
+                    (
+                        of_node,
+                        format!("{addr} was {verb} {preposition} shard {index}"),
+                    )
+                })),
+            }
         }
-        let noted = self.note(place.0.as_str(), place.1.as_str(), |cluster| {
-            cluster.leaving.retain(|node| !ids.contains(&node.id));
-            Ok(())
-        });
-        noted.await.map(drop)
     }
+    events
 }
 
 /// The nodes of `before` that `after` does not have.

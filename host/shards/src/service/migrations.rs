@@ -1,14 +1,14 @@
 //! The operations on a cluster's migrations.
 
-use portolan_consensus::documents::{Stored, encode, until_settled};
+use portolan_consensus::documents::{encode, until_settled};
 use portolan_consensus::now_ms;
-use portolan_consensus::{Consistency, Revision, Space, Txn};
-use portolan_engine::{EngineKind, SlotRange};
+use portolan_consensus::{Space, Txn};
+use portolan_engine::{EngineKind, Role, SlotRange};
 
 use crate::error::ShardsError;
 use crate::keys;
-use crate::migration::{JobState, JobView, Migrations, parts};
-use crate::names::Name;
+use crate::migration::{JobState, JobView, parts};
+use crate::model::Cluster;
 use crate::shards::Shards;
 
 /// An operator's change to a migration.
@@ -22,8 +22,19 @@ pub enum JobAction {
     Resume,
 }
 
+/// How slots are migrated.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct MigrationRequest {
+    /// The place of the shard that gets them.
+    pub target: usize,
+    /// Moves only the ownership, and leaves the keys where they are.
+    pub slot_only: bool,
+    /// Migrates although no replica of the target follows its master.
+    pub force: bool,
+}
+
 impl Shards {
-    /// Queues the migration of slots to the shard at `target`. Returns the ids of the migrations: one for
+    /// Queues the migration of slots to a shard. Returns the ids of the migrations: one for
     /// each part that has one owner.
     ///
     /// # Errors
@@ -33,9 +44,19 @@ impl Shards {
         namespace: &str,
         name: &str,
         ranges: &[SlotRange],
-        target: usize,
-        slot_only: bool,
+        request: MigrationRequest,
     ) -> Result<Vec<u64>, ShardsError> {
+        let MigrationRequest {
+            target,
+            slot_only,
+            force,
+        } = request;
+        if force && !self.store.is_upgraded() {
+            return Err(ShardsError::invalid(
+                "force",
+                "this needs all members to be upgraded",
+            ));
+        }
         until_settled(|| async {
             let (namespace, name, cluster) = self.find(namespace, name).await?;
             let target_id = cluster.document.shard(target)?.id;
@@ -47,7 +68,10 @@ impl Shards {
             }
             let parts = parts(&cluster.document, ranges, target)
                 .map_err(|message| ShardsError::invalid("slot", message))?;
-            let (revision, mut queue) = self.queue(&namespace, &name).await?;
+            if !force && !slot_only {
+                self.has_spare(&cluster.document, target).await?;
+            }
+            let (revision, mut queue) = self.store.queue(&namespace, &name).await?;
             let mut ids = Vec::new();
             for part in parts {
                 if let Some(job) = queue.about(part) {
@@ -56,7 +80,9 @@ impl Shards {
                         job.id, job.slots
                     )));
                 }
-                ids.push(queue.add(part, target_id, slot_only));
+                let id = queue.add(part, target_id, slot_only);
+                queue.get_mut(id).into_iter().for_each(|job| job.force = force);
+                ids.push(id);
             }
             let key = keys::migrations(&namespace, &name);
             let cluster_key = keys::cluster(&namespace, &name);
@@ -64,10 +90,31 @@ impl Shards {
                 .guard(Space::Shards, cluster_key, cluster.modified)
                 .guard(Space::Shards, key.as_str(), revision)
                 .put(Space::Shards, key, encode(&queue));
-            self.documents.commit(txn).await?;
+            self.store.commit(txn).await?;
             Ok::<_, ShardsError>(ids)
         })
         .await
+    }
+
+    /// An error if a shard has replicas, and all of them are down.
+    async fn has_spare(&self, cluster: &Cluster, index: usize) -> Result<(), ShardsError> {
+        let mut down = vec![];
+        for node in &cluster.shards[index].nodes {
+            if node.role == Role::Slave {
+                match self.nodes.probe(cluster, node).await {
+                    Err(error) if error.is_absence() => down.push(node.addr.as_str()),
+                    _ => return Ok(()),
+                }
+            }
+        }
+        if down.is_empty() {
+            return Ok(());
+        }
+        Err(ShardsError::Conflict(format!(
+            "all replicas of shard {index} are down ({}), so the keys would have one copy: bring one back, or \
+             set \"force\": true",
+            down.join(", ")
+        )))
     }
 
     /// A cluster's migrations, oldest first.
@@ -80,7 +127,7 @@ impl Shards {
         name: &str,
     ) -> Result<Vec<JobView>, ShardsError> {
         let (namespace, name, _) = self.find(namespace, name).await?;
-        let jobs = self.queue(&namespace, &name).await?.1.jobs;
+        let jobs = self.store.queue(&namespace, &name).await?.1.jobs;
         let now_ms = now_ms();
         Ok(jobs
             .into_iter()
@@ -101,7 +148,7 @@ impl Shards {
     ) -> Result<JobView, ShardsError> {
         until_settled(|| async {
             let (namespace, name, cluster) = self.find(namespace, name).await?;
-            let (revision, mut queue) = self.queue(&namespace, &name).await?;
+            let (revision, mut queue) = self.store.queue(&namespace, &name).await?;
             let job = queue
                 .get_mut(id)
                 .ok_or_else(|| ShardsError::NotFound(format!("migration {id}")))?;
@@ -137,24 +184,9 @@ impl Shards {
                 key,
                 encode(&queue),
             );
-            self.documents.commit(txn).await?;
+            self.store.commit(txn).await?;
             Ok(JobView::of(job, now_ms()))
         })
         .await
-    }
-
-    /// The queue and its revision.
-    pub(crate) async fn queue(
-        &self,
-        namespace: &Name,
-        name: &Name,
-    ) -> Result<(Revision, Migrations), ShardsError> {
-        let key = keys::migrations(namespace, name);
-        let stored: Option<Stored<Migrations>> =
-            self.documents.load(&key, Consistency::Linearizable).await?;
-        Ok(match stored {
-            Some(stored) => (stored.modified, stored.document),
-            None => (Revision::ZERO, Migrations::default()),
-        })
     }
 }

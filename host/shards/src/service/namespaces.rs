@@ -24,7 +24,7 @@ impl Shards {
         let txn = Txn::new()
             .guard(Space::Shards, key.as_str(), Revision::ZERO)
             .put(Space::Shards, key, encode(&Namespace::default()));
-        match self.documents.commit(txn).await {
+        match self.store.commit(txn).await {
             Err(error) if error.is_lost_race() => {
                 Err(ShardsError::Exists(format!("namespace {name}")))
             }
@@ -37,11 +37,21 @@ impl Shards {
     /// # Errors
     /// If the store does not answer.
     pub async fn namespaces(&self) -> Result<Vec<String>, ShardsError> {
-        Ok(self
-            .documents
-            .names(keys::NAMESPACES, Consistency::Linearizable)
-            .await?
-            .0)
+        let names = self
+            .store
+            .group
+            .names(keys::NAMESPACES, Consistency::Linearizable);
+        Ok(names.await?)
+    }
+
+    /// Checks that a namespace exists.
+    ///
+    /// # Errors
+    /// [`ShardsError::NotFound`].
+    pub async fn check_namespace(&self, name: &str) -> Result<(), ShardsError> {
+        self.namespace(&parse_name(name, "namespace")?)
+            .await
+            .map(drop)
     }
 
     /// Deletes a namespace that holds no clusters.
@@ -62,7 +72,7 @@ impl Shards {
             let txn = Txn::new()
                 .guard(Space::Shards, key.as_str(), stored.modified)
                 .delete(Space::Shards, key);
-            Ok(self.documents.commit(txn).await.map(drop)?)
+            Ok(self.store.commit(txn).await.map(drop)?)
         })
         .await
     }
@@ -75,6 +85,6 @@ impl Shards {
 
     async fn find_namespace(&self, name: &Name) -> Result<Option<Stored<Namespace>>, ShardsError> {
         let key = keys::namespace(name);
-        Ok(self.documents.load(&key, Consistency::Linearizable).await?)
+        Ok(self.store.load(&key, Consistency::Linearizable).await?)
     }
 }

@@ -83,7 +83,7 @@ impl Shards {
                 sample: &sample,
                 excluded: &cluster.settings.excluded_slots,
                 cool_down_ms,
-                max_fill_percent: self.options.with(&cluster.settings).max_fill_percent,
+                max_fill_percent: self.nodes.options.with(&cluster.settings).max_fill_percent,
                 trigger: request.trigger,
                 now_ms: now_ms(),
             },
@@ -113,7 +113,7 @@ impl Shards {
     /// [`ShardsError::NotFound`].
     pub async fn plans(&self, namespace: &str, name: &str) -> Result<Vec<PlanView>, ShardsError> {
         let (namespace, name, stored) = self.find(namespace, name).await?;
-        let (_, queue) = self.queue(&namespace, &name).await?;
+        let (_, queue) = self.store.queue(&namespace, &name).await?;
         let (_, plans) = self.stored_plans(&(namespace, name)).await?;
         let plans = plans.entries.iter();
         Ok(plans
@@ -222,7 +222,7 @@ impl Shards {
                 .guard(Space::Shards, queue_key.as_str(), situation.queue_revision)
                 .put(Space::Shards, plans_key, encode(&plans))
                 .put(Space::Shards, queue_key, encode(&situation.queue));
-            self.commit_with(&place, txn, &[(EventKind::Plan, text)])
+            self.store.commit_with(&place, txn, &[(EventKind::Plan, text)])
                 .await?;
             Ok(view)
         })
@@ -275,7 +275,7 @@ impl Shards {
     fn cool_down(&self, cluster: &Cluster, trigger: &str) -> u64 {
         let unseen = [Trigger::Periodic, Trigger::Hot];
         if unseen.iter().any(|unseen| unseen.to_string() == trigger) {
-            self.options.with(&cluster.settings).move_cool_down_ms
+            self.nodes.options.with(&cluster.settings).move_cool_down_ms
         } else {
             // An operator sees the plan before it is applied.
             0
@@ -284,8 +284,8 @@ impl Shards {
 
     async fn situation(&self, namespace: &str, name: &str) -> Result<Situation, ShardsError> {
         let (namespace, name, stored) = self.find(namespace, name).await?;
-        let (queue_revision, queue) = self.queue(&namespace, &name).await?;
-        let probes = self.probe_all(&stored.document).await;
+        let (queue_revision, queue) = self.store.queue(&namespace, &name).await?;
+        let probes = self.nodes.probe_all(&stored.document).await;
         let ids = stored.document.nodes().map(|(_, node)| node.id.clone());
         Ok(Situation {
             seen: ids.zip(probes).collect(),
@@ -317,13 +317,13 @@ impl Shards {
     }
 
     async fn loads(&self, cluster: &Cluster) -> HashMap<NodeId, Statistics> {
-        let engine = self.engines.of(cluster.engine);
+        let engine = self.nodes.engines.of(cluster.engine);
         let masters = cluster
             .shards
             .iter()
             .filter_map(|shard| Some((shard.master()?, shard)));
         let loads = masters.map(|(master, shard)| async move {
-            let access = self.secrets.access(master).ok()?;
+            let access = self.nodes.secrets.access(master).ok()?;
             let load = engine.statistics(&access, &shard.slots);
             // A node that does not answer has no statistics.
             let load = timeout(STATISTICS, load).await.ok()?.ok()?;
@@ -354,7 +354,7 @@ impl Shards {
             key,
             encode(plans),
         );
-        Ok(self.documents.commit(txn).await.map(drop)?)
+        Ok(self.store.commit(txn).await.map(drop)?)
     }
 
     pub(crate) async fn stored_plans(
@@ -363,7 +363,7 @@ impl Shards {
     ) -> Result<(Revision, Plans), ShardsError> {
         let key = keys::plans(&place.0, &place.1);
         let stored: Option<Stored<Plans>> =
-            self.documents.load(&key, Consistency::Linearizable).await?;
+            self.store.load(&key, Consistency::Linearizable).await?;
         Ok(match stored {
             Some(stored) => (stored.modified, stored.document),
             None => (Revision::ZERO, Plans::default()),

@@ -18,7 +18,7 @@ impl Shards {
         name: &str,
     ) -> Result<(ClusterSettings, ShardsOptions), ShardsError> {
         let settings = self.find(namespace, name).await?.2.document.settings;
-        let effective = self.options.with(&settings);
+        let effective = self.nodes.options.with(&settings);
         Ok((settings, effective))
     }
 
@@ -35,7 +35,7 @@ impl Shards {
         settings
             .check()
             .map_err(|(at, message)| ShardsError::invalid(at, message))?;
-        let effective = self.options.with(&settings);
+        let effective = self.nodes.options.with(&settings);
         self.note(namespace, name, |cluster| {
             cluster.settings = settings.clone();
             Ok(())
@@ -66,6 +66,25 @@ impl Shards {
         Ok(cluster.shard(index)?.traits.clone())
     }
 
+    /// Accepts that a shard has lost writes. It is no longer trouble, and its replicas copy its master as it is.
+    ///
+    /// # Errors
+    /// [`ShardsError::NotFound`].
+    pub async fn accept_loss(
+        &self,
+        namespace: &str,
+        name: &str,
+        index: usize,
+    ) -> Result<(), ShardsError> {
+        let accepted = self.note(namespace, name, |cluster| {
+            if let Some(loss) = &mut cluster.shard_mut(index)?.loss {
+                loss.is_accepted = true;
+            }
+            Ok(())
+        });
+        accepted.await.map(drop)
+    }
+
     /// Records a new password for the nodes of a cluster. They share one password, because they log in to one
     /// another. With `username`, the password belongs to that user; an empty name is the default user.
     ///
@@ -81,7 +100,7 @@ impl Shards {
     ) -> Result<(), ShardsError> {
         let mut cluster = self.find(namespace, name).await?.2.document;
         self.seal_all(&mut cluster, username, password)?;
-        let seen = self.probe_all(&cluster).await;
+        let seen = self.nodes.probe_all(&cluster).await;
         let nodes = cluster.nodes().zip(seen);
         let refusing: Vec<String> = nodes
             .filter(|(_, seen)| matches!(seen, Err(NodeError::Password(_))))
@@ -109,7 +128,7 @@ impl Shards {
     ) -> Result<(), ShardsError> {
         let nodes = cluster.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         for node in nodes {
-            node.sealed_password = self.secrets.seal(&node.id, password)?;
+            node.sealed_password = self.nodes.secrets.seal(&node.id, password)?;
             if let Some(username) = username {
                 node.username = Some(username.to_owned()).filter(|name| !name.is_empty());
             }
@@ -124,7 +143,7 @@ impl Shards {
         name: &str,
         change: impl Fn(&mut Cluster) -> Result<(), ShardsError> + Send + Sync,
     ) -> Result<Cluster, ShardsError> {
-        let (_, _, cluster) = self.store(namespace, name, change).await?;
+        let (_, _, cluster) = self.commit_change(namespace, name, change).await?;
         Ok(cluster)
     }
 }

@@ -30,7 +30,7 @@ impl Shards {
     /// # Errors
     /// If a document cannot be read.
     pub async fn status(&self) -> Result<Vec<ClusterStatus>, ShardsError> {
-        let places = self.places().await?;
+        let places = self.store.places().await?;
         let statuses = places.iter().map(|place| self.cluster_status(place));
         let statuses = join_all(statuses).await.into_iter();
         statuses.filter_map(Result::transpose).collect()
@@ -38,13 +38,12 @@ impl Shards {
 
     /// None if the cluster was deleted meanwhile.
     async fn cluster_status(&self, place: &Place) -> Result<Option<ClusterStatus>, ShardsError> {
-        let Some(stored) = self.here(place).await? else {
+        let Some(stored) = self.store.here(place).await? else {
             return Ok(None);
         };
         let cluster: Cluster = stored.document;
         let key = keys::migrations(&place.0, &place.1);
-        let queue: Option<Stored<Migrations>> =
-            self.documents.load(&key, Consistency::Stale).await?;
+        let queue: Option<Stored<Migrations>> = self.store.load(&key, Consistency::Stale).await?;
         let jobs = queue.map(|stored| stored.document.jobs).unwrap_or_default();
         let moving = jobs.iter().find(|job| job.state.is_under_way());
         let mut view = ClusterView::of(place.1.as_str(), &cluster, moving, None)?;

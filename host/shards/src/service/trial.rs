@@ -16,8 +16,8 @@ impl Shards {
     /// If a document cannot be read.
     pub async fn automatics(&self) -> Result<BTreeMap<String, Automatic>, ShardsError> {
         let mut automatics = BTreeMap::new();
-        for place in self.places().await? {
-            let stored = self.here(&place).await?;
+        for place in self.store.places().await? {
+            let stored = self.store.here(&place).await?;
             if let Some(automatic) = stored.and_then(|it| it.document.automatic) {
                 automatics.insert(format!("{}/{}", place.0, place.1), automatic);
             }

@@ -7,7 +7,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use portolan_engine::{Access, EngineKind, NodeAddr, Role, SlotRange};
-use portolan_shards::{Cluster, JobAction, JobState, NewCluster, NewNodes, Shard, ShardsError};
+use portolan_shards::{
+    Cluster, FailoverRequest, JobAction, JobState, MigrationRequest, NewCluster, NewNodes, Shard,
+    ShardsError,
+};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::{sleep, timeout};
@@ -211,7 +214,15 @@ impl Driver {
                 let target = self.below(count);
                 let range = self.some_slots(cluster, shard);
                 let done = shards
-                    .migrate_slots(NAMESPACE, CLUSTER, &[range], target, false)
+                    .migrate_slots(
+                        NAMESPACE,
+                        CLUSTER,
+                        &[range],
+                        MigrationRequest {
+                            target,
+                            ..Default::default()
+                        },
+                    )
                     .await;
                 (format!("migrate {range} to shard {target}"), done.map(drop))
             }
@@ -284,7 +295,15 @@ impl Driver {
         let force =
             wants_force && jobs.is_ok_and(|jobs| !jobs.iter().any(|it| moves(it.job.state)));
         let done = shards
-            .fail_over(NAMESPACE, CLUSTER, shard, None, force)
+            .fail_over(
+                NAMESPACE,
+                CLUSTER,
+                shard,
+                &FailoverRequest {
+                    force,
+                    ..Default::default()
+                },
+            )
             .await;
         self.history.reasons.lock().asked(*id);
         if done.is_ok() && force {

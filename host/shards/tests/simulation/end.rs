@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use portolan_engine::{Member, Role, SLOTS, SlotRange, SlotSet, hash_slot};
-use portolan_shards::{Cluster, JobAction, JobState, JobView};
+use portolan_shards::{Cluster, JobAction, JobState, JobView, MigrationRequest};
 use tokio::time::sleep;
 
 use crate::stage::{CLUSTER, NAMESPACE, Stage};
@@ -59,7 +59,15 @@ async fn follow_advice(stage: &Stage) -> SlotSet {
         };
         let slots = [SlotRange::single(other).unwrap()];
         let shards = stage.shards();
-        let asked = shards.migrate_slots(NAMESPACE, CLUSTER, &slots, target, false);
+        let asked = shards.migrate_slots(
+            NAMESPACE,
+            CLUSTER,
+            &slots,
+            MigrationRequest {
+                target,
+                ..Default::default()
+            },
+        );
         // The advice for another migration may have requested the same.
         let _ = asked.await;
     }

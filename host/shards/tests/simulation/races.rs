@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use portolan_engine::{EngineKind, SlotRange};
-use portolan_shards::{EventKind, NewCluster, NewNodes};
+use portolan_shards::{EventKind, FailoverRequest, MigrationRequest, NewCluster, NewNodes};
 
 use crate::stage::{CLUSTER, NAMESPACE, Stage, addrs};
 
@@ -26,7 +26,15 @@ async fn a_migration_that_starts_while_a_failover_waits_for_its_replica_keeps_it
     shards.create_cluster(NAMESPACE, wanted).await.unwrap();
     let slots = [SlotRange::new(0, 8_000).unwrap()];
     shards
-        .migrate_slots(NAMESPACE, CLUSTER, &slots, 1, false)
+        .migrate_slots(
+            NAMESPACE,
+            CLUSTER,
+            &slots,
+            MigrationRequest {
+                target: 1,
+                ..Default::default()
+            },
+        )
         .await
         .unwrap();
     let source = addrs(&stage.stored().await, 0);
@@ -36,11 +44,12 @@ async fn a_migration_that_starts_while_a_failover_waits_for_its_replica_keeps_it
         twin.set(&source[0], &number.to_string(), "").unwrap();
     }
 
+    let request = FailoverRequest::default();
     let start = async {
         tokio::time::sleep(Duration::from_millis(50)).await;
         stage.work();
     };
-    let _ = tokio::join!(shards.fail_over(NAMESPACE, CLUSTER, 0, None, false), start);
+    let _ = tokio::join!(shards.fail_over(NAMESPACE, CLUSTER, 0, &request), start);
 
     let events = shards.events(NAMESPACE, CLUSTER).await.unwrap();
     let mut since = events

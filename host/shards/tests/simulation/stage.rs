@@ -8,7 +8,7 @@ use portolan_consensus::documents::decode;
 use portolan_consensus::{Consistency, Member, Space, testing};
 use portolan_engine::twin::Twin;
 use portolan_engine::{Engines, NodeAddr};
-use portolan_shards::{Cluster, NoPolicies, Shards, ShardsOptions};
+use portolan_shards::{Cluster, Controller, NoPolicies, Shards, ShardsOptions};
 use prometheus::Registry;
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
@@ -51,7 +51,8 @@ impl Stage {
     /// Starts the control loop.
     pub(crate) fn work(&self) {
         let stop = CancellationToken::new();
-        let worker = tokio::spawn(self.shards().run(stop.clone()));
+        let worker =
+            tokio::spawn(Controller::new(self.shards()).run(self.member.clone(), stop.clone()));
         *self.worker.lock() = Some((stop, worker));
     }
 

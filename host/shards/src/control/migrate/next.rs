@@ -5,15 +5,17 @@ use portolan_engine::{
     Started, Stopped, Transfer,
 };
 
+use super::Migrator;
 use crate::migration::{Job, JobState};
 use crate::model::{Cluster, Shard};
-use crate::shards::Shards;
 
 /// The next step of a job.
 #[derive(Debug)]
 pub(super) enum Next {
     /// Look again later; the text says what the job waits for.
     Wait(String),
+    /// It cannot start yet, for this reason; others may.
+    Postpone(String),
     /// Ask the source to start.
     Start {
         /// The source.
@@ -21,6 +23,8 @@ pub(super) enum Next {
         /// Whether either end remembers an earlier migration of the same slots: then such a memory proves
         /// nothing.
         was_there: bool,
+        /// Whether the source persists its topology, which it must not meanwhile.
+        persists: bool,
     },
     /// Enter this state.
     State(JobState),
@@ -66,7 +70,7 @@ impl Ends {
     }
 }
 
-impl Shards {
+impl Migrator<'_> {
     pub(super) async fn next(&self, cluster: &Cluster, job: &Job) -> Next {
         let Some(to) = cluster.index_of(job.target) else {
             return Next::GiveUp("the target shard no longer exists".into());
@@ -85,22 +89,14 @@ impl Shards {
         let (Some(source), Some(target)) = masters else {
             return Next::GiveUp("source or target has no master".into());
         };
-        let access = (self.secrets.access(source), self.secrets.access(target));
-        let transfer = match access {
-            (Ok(source_access), Ok(target_access)) => Transfer {
-                slots: part,
-                source: source_access,
-                source_id: source.id.clone(),
-                target: target_access,
-                target_id: target.id.clone(),
-                attempts: job.attempts,
-            },
-            (Err(error), _) | (_, Err(error)) => return Next::Retry(error.to_string()),
+        let transfer = match self.nodes.transfer(job, part, source, target) {
+            Ok(transfer) => transfer,
+            Err(error) => return Next::Retry(error.to_string()),
         };
         let ends = Ends { transfer, from, to };
-        let engine = self.engines.of(cluster.engine);
+        let engine = self.nodes.engines.of(cluster.engine);
         let next = match job.state {
-            JobState::Queued => prepare(engine, job, &ends).await,
+            JobState::Queued => self.prepare(cluster, job, &ends).await,
             JobState::Starting => self.start(cluster, job, &ends).await,
             JobState::Cancelling => wind_up(engine, &ends, JobState::Cancelled).await,
             JobState::Pausing => wind_up(engine, &ends, JobState::Paused).await,
@@ -116,11 +112,50 @@ impl Shards {
                 return Next::moving(slots, from, to);
             }
         }
+        if has_failed
+            && job.state.is_under_way()
+            && !cluster.engine.hands_over()
+            && let Some(reason) = self.unsettled(cluster, job, &ends.transfer).await
+        {
+            return Next::Wait(reason);
+        }
         next
     }
 
+    /// Checks what both ends remember before the migration starts.
+    async fn prepare(&self, cluster: &Cluster, job: &Job, ends: &Ends) -> Next {
+        let Ends { transfer, from, to } = ends;
+        let engine = self.nodes.engines.of(cluster.engine);
+        let was_there = match arrived(engine, job, ends).await {
+            Ok(Arrived::Now(next)) => return next,
+            Ok(Arrived::Not { was_there }) => was_there,
+            Err(reason) => return Next::Retry(reason),
+        };
+        if let Some(index) = [from, to]
+            .into_iter()
+            .find(|at| cluster.shards[**at].handover.is_some())
+        {
+            return Next::Wait(format!("shard {index} is changing its master"));
+        }
+        if let Some(reason) = self.lacks_replica(cluster, job, *to).await {
+            return Next::Postpone(reason);
+        }
+        let asked = async {
+            let was_sent = engine.was_sent(transfer).await?;
+            Ok::<_, NodeError>((was_sent, engine.persists_topology(&transfer.source).await?))
+        };
+        match asked.await {
+            Ok((was_sent, persists)) => Next::Start {
+                source: transfer.source_id.clone(),
+                was_there: was_there || was_sent,
+                persists: persists && self.store.is_upgraded(),
+            },
+            Err(error) => Next::Wait(format!("{} {error}", transfer.source.addr)),
+        }
+    }
+
     async fn start(&self, cluster: &Cluster, job: &Job, ends: &Ends) -> Next {
-        let engine = self.engines.of(cluster.engine);
+        let engine = self.nodes.engines.of(cluster.engine);
         // A previous leader may have started the migration and died before it stored that.
         match arrived(engine, job, ends).await {
             Ok(Arrived::Now(next)) => return next,
@@ -128,7 +163,18 @@ impl Shards {
             Err(reason) => return Next::Retry(reason),
         }
         let source = &ends.transfer.source.addr;
-        let started = match engine.migrate(&ends.transfer).await {
+        let is_volatile = cluster.shards[ends.from]
+            .master()
+            .is_some_and(|it| it.is_volatile);
+        let asked = async {
+            if is_volatile {
+                engine
+                    .persist_topology(&ends.transfer.source, false)
+                    .await?;
+            }
+            engine.migrate(&ends.transfer).await
+        };
+        let started = match asked.await {
             Ok(Started::Accepted) => return Next::State(JobState::Running),
             Ok(started) => started,
             // The failover takes care of a master that is down.
@@ -162,11 +208,11 @@ impl Shards {
     /// Finds the slots that the source has sent to `holder` although no topology says so. Somebody sent them
     /// by hand, or they came back since, together with others.
     async fn look_for_keys(&self, cluster: &Cluster, ends: &Ends, holder: &NodeId) -> Next {
-        let engine = self.engines.of(cluster.engine);
+        let engine = self.nodes.engines.of(cluster.engine);
         let at = cluster.shards.iter().position(|shard| has(shard, holder));
         let master = at.and_then(|at| cluster.shards[at].master());
         if let (Some(at), Some(master)) = (at, master)
-            && let Ok(access) = self.secrets.access(master)
+            && let Ok(access) = self.nodes.secrets.access(master)
         {
             let transfer = Transfer {
                 target: access,
@@ -192,10 +238,12 @@ impl Shards {
 
     /// Checks a running migration.
     async fn carry(&self, cluster: &Cluster, job: &Job, ends: &Ends) -> Next {
-        let engine = self.engines.of(cluster.engine);
+        let engine = self.nodes.engines.of(cluster.engine);
         let source = &ends.transfer.source.addr;
         let (status, is_silent) = match engine.carry_on(&ends.transfer).await {
             Ok(status) => (status, None),
+            // It has come back without its topology. Its keys may have left all the same.
+            Err(NodeError::Refused(_)) if !cluster.engine.hands_over() => (None, None),
             Err(NodeError::Refused(reason)) => return Next::Retry(format!("{source}: {reason}")),
             Err(error) => (None, Some(error)),
         };
@@ -258,7 +306,7 @@ impl Shards {
         if *holder == ends.transfer.target_id || cluster.engine.hands_over() {
             return true;
         }
-        let Ok(probe) = self.probe(cluster, node).await else {
+        let Ok(probe) = self.nodes.probe(cluster, node).await else {
             return false;
         };
         let shared = match probe.standing {
@@ -275,10 +323,10 @@ impl Shards {
             return done;
         }
         let master = cluster.shards[to].master();
-        let Some(Ok(access)) = master.map(|master| self.secrets.access(master)) else {
+        let Some(Ok(access)) = master.map(|master| self.nodes.secrets.access(master)) else {
             return done;
         };
-        let engine = self.engines.of(cluster.engine);
+        let engine = self.nodes.engines.of(cluster.engine);
         match engine.write_forbidden_slots(&access, job.slots).await {
             Ok(Some(slots)) => Next::WriteForbidden(slots),
             // A node that was restarted no longer forbids writes.
@@ -309,23 +357,6 @@ async fn arrived(engine: &dyn Engine, job: &Job, ends: &Ends) -> Result<Arrived,
             was_there: arrival == Arrival::Remembered,
         },
     })
-}
-
-/// Checks what both ends remember before the migration starts.
-async fn prepare(engine: &dyn Engine, job: &Job, ends: &Ends) -> Next {
-    let was_there = match arrived(engine, job, ends).await {
-        Ok(Arrived::Now(next)) => return next,
-        Ok(Arrived::Not { was_there }) => was_there,
-        Err(reason) => return Next::Retry(reason),
-    };
-    let was_sent = match engine.was_sent(&ends.transfer).await {
-        Ok(was_sent) => was_sent,
-        Err(error) => return Next::Wait(format!("{} {error}", ends.transfer.source.addr)),
-    };
-    Next::Start {
-        source: ends.transfer.source_id.clone(),
-        was_there: was_there || was_sent,
-    }
 }
 
 /// Stops a migration. Slots that have moved stay where they are.

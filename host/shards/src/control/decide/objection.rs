@@ -2,70 +2,83 @@
 //! script or copies a huge key is silent for a while and has lost nothing, and a node that has moved answers
 //! at another address.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use portolan_engine::{NodeAddr, NodeError, Peer, has_ended};
+use portolan_engine::{NodeAddr, NodeError, NodeId, Peer, Probe, Standing};
 
-use super::health::Seen;
-use super::identity::replicas;
+use super::Situation;
 use crate::model::{Cluster, Node};
-use crate::names::Place;
-use crate::shards::Shards;
+use crate::probed::ProbedShard;
 
 /// How long a master may be silent while it migrates slots: it does not answer while it moves a huge key.
 const MOVING: Duration = Duration::from_secs(30);
+/// How long after its last write a master stays because a replica hears it. Its replication runs in a thread of its
+/// own, so a master that hangs for good may be heard for ever.
+const HEARD: Duration = Duration::from_secs(30);
+/// An idle Kvrocks master is heard every two to three seconds, and later on a busy machine.
+const PING_S: u64 = 3;
 
-impl Shards {
-    /// Whether a master is silent because of a migration that Portolan has started.
-    pub(super) async fn is_made_busy(
-        &self,
-        place: &Place,
-        cluster: &Cluster,
-        index: usize,
-        master: &Node,
-        seen: &[Seen],
-        silence: Duration,
-    ) -> bool {
-        cluster.engine.hands_over()
-            && silence < MOVING
-            && !is_replaced(cluster, master, seen)
-            && self.nothing_moves(place, cluster, index).await.is_err()
-            && !has_ended(&master.addr).await
+/// Why a master that is down must not be replaced yet.
+pub(super) fn against_failover(
+    situation: &Situation<'_>,
+    shard: ProbedShard<'_>,
+) -> Option<String> {
+    let Situation {
+        cluster, health, ..
+    } = situation;
+    let (master, seen) = shard.master()?;
+    let evidence = situation.evidence(shard);
+    if let Some(objection) = peers_object(cluster, shard, &evidence.views, evidence.has_ended) {
+        return Some(objection);
     }
-
-    /// Why a shard's master must not be replaced although it does not answer as itself, as the replicas see
-    /// it; none if they do not watch it.
-    pub(crate) async fn objection(
-        &self,
-        cluster: &Cluster,
-        index: usize,
-        master: &Node,
-        seen: &[Seen],
-    ) -> Option<String> {
-        let mut nodes = cluster.nodes().zip(seen);
-        let (_, here) = nodes.find(|((_, node), _)| node.id == master.id)?;
-        for (replica, _) in replicas(cluster, index, seen) {
-            let peers = self.peers(cluster, replica).await;
-            // Before the dial, which takes long if the master's host is gone.
-            if peers.is_empty() {
-                continue;
-            }
-            let is_certain =
-                matches!(here, Err(NodeError::Stranger(_))) || has_ended(&master.addr).await;
-            if let Some(text) = objection(cluster, index, master, is_certain, &peers) {
-                return Some(format!("{text}, as {} sees it", replica.addr));
-            }
-        }
-        None
+    if matches!(seen, Err(NodeError::Stranger(_))) {
+        return None;
     }
+    let silence = health.silence(&master.id);
+    let mut moving = situation.observation.moving.iter();
+    let is_moving = moving.any(|job| job.concerns(cluster, shard.index));
+    if cluster.engine.hands_over() && is_moving && silence < MOVING && !evidence.has_ended {
+        return Some("slots are moving from or to it, and it may be busy with a large key".into());
+    }
+    let (replica, _) = shard.copies().find(|(node, probe)| {
+        hears_master(probe, silence) && health.idle(&node.id).min(silence) < HEARD
+    })?;
+    Some(format!(
+        "it is busy, or unreachable only from the members: its replica {} still hears it; it is replaced {} s \
+         after the last write that arrives there",
+        replica.addr,
+        HEARD.as_secs()
+    ))
 }
 
-/// Whether another server runs in the place of a master.
-fn is_replaced(cluster: &Cluster, master: &Node, seen: &[Seen]) -> bool {
-    let mut nodes = cluster.nodes().zip(seen);
-    let here = nodes.find(|((_, node), _)| node.id == master.id);
-    here.is_some_and(|(_, seen)| matches!(seen, Err(NodeError::Stranger(_))))
+/// Whether a replica hears a master that has not answered for `silence`, where nodes do not watch one another.
+fn hears_master(replica: &Probe, silence: Duration) -> bool {
+    let is_recent = |ago_s: u64| {
+        let is_since = ago_s + 2 < silence.as_secs();
+        ago_s <= PING_S || is_since && ago_s <= 2 * PING_S
+    };
+    replica.standing != Standing::Gossip
+        && replica.is_linked
+        && replica.last_contact_s.is_some_and(is_recent)
+}
+
+/// Why a shard's master must not be replaced although it does not answer as itself, as the replicas see it in their
+/// `views`; none if they do not watch it.
+pub(crate) fn peers_object(
+    cluster: &Cluster,
+    shard: ProbedShard<'_>,
+    views: &BTreeMap<NodeId, Vec<Peer>>,
+    has_ended: bool,
+) -> Option<String> {
+    let (master, here) = shard.master()?;
+    let is_certain = has_ended || matches!(here, Err(NodeError::Stranger(_)));
+    shard.answering().find_map(|(replica, _)| {
+        let peers = views.get(&replica.id)?;
+        let text = objection(cluster, shard.index, master, is_certain, peers)?;
+        Some(format!("{text}, as {} sees it", replica.addr))
+    })
 }
 
 /// `is_certain` says that the master is no longer at its address, whatever its `peers` report.
@@ -111,7 +124,7 @@ fn is_elsewhere(one: &NodeAddr, other: &NodeAddr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use portolan_engine::{NodeId, SlotSet};
+    use portolan_engine::SlotSet;
 
     use super::*;
     use crate::model::samples::cluster;
@@ -121,6 +134,7 @@ mod tests {
             id: id.clone(),
             addr: addr.map(|addr| addr.parse().unwrap()),
             is_failing,
+            is_barred: false,
             slots: slots.clone(),
             epoch: 1,
         }

@@ -3,20 +3,20 @@
 //! A replica can become the master only after it was seen with all data of its master. One that was added
 //! while the master was down has nothing, and looks like the replica of an empty master.
 //!
-//! Writes that only one node has are found when the node learns which master to follow ([`Shards::tell`]).
-//! They are gone when the node's sequence number is lower than it was then: it only grows, unless the node
-//! was emptied or has copied everything again.
+//! Writes that only one node has are found when the node learns which master to follow (`Nodes::push`).
+//! They are gone when the node's sequence number is lower than it was then, which only emptying it or a full
+//! copy does, or when a resynchronisation that the leader began is complete.
 
-use portolan_consensus::documents::Stored;
 use portolan_engine::{NodeError, NodeId, Probe, Role, Standing};
 
-use super::failover::is_following;
-use super::health::{Health, Seen};
-use crate::error::ShardsError;
+use super::{Decision, Situation, restart};
 use crate::events::EventKind;
-use crate::model::{Cluster, Node};
-use crate::names::Place;
-use crate::shards::Shards;
+use crate::model::{Cluster, Loss, Node};
+use crate::probed::{ProbedShard, Seen};
+
+/// After so many probes without a link, a replica has missed slots that are arriving. One is not enough: its master
+/// may have died between the two probes.
+const APART: u32 = 2;
 
 /// What a round of probes says about a node's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,52 +29,74 @@ enum Finding {
     Copied,
     /// The node has copied another server that runs in its master's place.
     Overwritten,
+    /// The node does not follow its master while slots arrive there.
+    MissesImport,
 }
 
-impl Shards {
-    /// Stores what the probes say about the nodes' data, before any node gets a topology. `stored` is then the
-    /// cluster as it is afterwards.
-    pub(super) async fn note_data(
-        &self,
-        place: &Place,
-        stored: &mut Stored<Cluster>,
-        seen: &[Seen],
-        health: &Health,
-    ) -> Result<(), ShardsError> {
-        let cluster = &stored.document;
-        let before = |id: &NodeId| health.sequence_before(id);
-        let (mut after, mut events) = (cluster.clone(), vec![]);
-        note_versions(&mut after, seen);
-        for (node, finding) in findings(cluster, seen, before) {
-            after.change_node(&node.id, |node| match finding {
+pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision: &mut Decision) {
+    let Situation {
+        cluster, health, ..
+    } = situation;
+    let before = |id: &NodeId| health.sequence_before(id);
+    let master = shard.master().and_then(|(master, seen)| {
+        let probe = seen
+            .as_ref()
+            .ok()
+            .filter(|it| health.is_trusted(&master.id, it))?;
+        Some((master, probe.sequence))
+    });
+    let goal = master.map(|(master, at)| health.goal(&master.id).unwrap_or(at).min(at));
+    for (node, seen) in shard.nodes() {
+        let finding = if situation.evidence(shard).resynced.contains(&node.id) {
+            Some(Finding::Copied)
+        } else if node.has_synced && health.apart(&node.id) >= APART && situation.imports(shard) {
+            Some(Finding::MissesImport)
+        } else {
+            finding(cluster.version, shard, (node, seen), before(&node.id), goal)
+        };
+        if seen
+            .as_ref()
+            .is_ok_and(|probe| shard.shard.is_followed_by(probe))
+        {
+            decision
+                .cluster
+                .change_node(&node.id, |node| node.shared_up_to = None);
+        }
+        let Some(finding) = finding else {
+            continue;
+        };
+        decision
+            .cluster
+            .change_node(&node.id, |node| match finding {
                 Finding::CaughtUp => (node.has_synced, node.synced_at) = (true, cluster.version),
                 Finding::Fresh => {
                     (node.has_synced, node.synced_at, node.needs_resync) = (false, 0, false);
                 }
                 Finding::Copied => (node.has_synced, node.needs_resync) = (false, false),
-                Finding::Overwritten => node.has_synced = false,
+                Finding::Overwritten | Finding::MissesImport => node.has_synced = false,
             });
-            if finding == Finding::Overwritten {
-                let text = format!(
-                    "{} has copied the server that runs in its master's place, and its own data is gone: \
-                     restore the shard from a backup, or make this node the master as it is with POST \
-                     …/failover, its id as \"preferred_node_id\" and \"force\": true",
-                    node.addr
-                );
-                events.push((EventKind::NeedsResync, text));
-            }
-            if node.needs_resync {
-                let text = format!(
-                    "{} was resynchronised, and can become the master again",
-                    node.addr
-                );
-                events.push((EventKind::Resynced, text));
+        if finding == Finding::Overwritten {
+            let text = format!(
+                "{} has copied the server that runs in its master's place, and its own data is gone: \
+                 restore the shard from a backup, or make this node the master as it is with POST \
+                 …/failover, its id as \"preferred_node_id\" and \"force\": true",
+                node.addr
+            );
+            decision.events.push((EventKind::NeedsResync, text));
+            if shard.copies().all(|(_, probe)| probe.is_linked) {
+                let reason = "its replicas have copied the server in its master's place".to_owned();
+                let had = before(&node.id).unwrap_or(0);
+                let loss = Loss::new(had, cluster.engine.unit_of_lag(), reason);
+                restart::record(situation, shard.index, loss, decision);
             }
         }
-        if after != *cluster || !events.is_empty() {
-            *stored = self.amend(place, stored, after, &events).await?;
+        if node.needs_resync && matches!(finding, Finding::Fresh | Finding::Copied) {
+            let text = format!(
+                "{} was resynchronised, and can become the master again",
+                node.addr
+            );
+            decision.events.push((EventKind::Resynced, text));
         }
-        Ok(())
     }
 }
 
@@ -98,61 +120,39 @@ pub(super) fn was_replaced(node: &Node, probe: &Probe) -> bool {
     node.needs_resync && probe.sequence < node.strayed_at
 }
 
-/// The nodes about whose data the probes say something new. `before` is a node's sequence number one probe
-/// ago.
-fn findings<'a>(
-    cluster: &'a Cluster,
-    seen: &[Seen],
-    before: impl Fn(&NodeId) -> Option<u64>,
-) -> Vec<(&'a Node, Finding)> {
-    let now = |id: &NodeId| {
-        let mut nodes = cluster.nodes().zip(seen);
-        let (_, seen) = nodes.find(|((_, node), _)| node.id == *id)?;
-        Some(seen.as_ref().ok()?.sequence)
+/// What a probe says about a node's data that is new. `before` is its sequence number one probe ago, and `goal` what
+/// a replica must have: what the master had then, or has now.
+fn finding(
+    version: u64,
+    probed: ProbedShard<'_>,
+    (node, seen): (&Node, &Seen),
+    before: Option<u64>,
+    goal: Option<u64>,
+) -> Option<Finding> {
+    let (shard, probe) = (probed.shard, seen.as_ref().ok()?);
+    let goes_back = before.is_some_and(|before| probe.sequence < before);
+    let is_replaced = matches!(probed.master(), Some((_, Err(NodeError::Stranger(_)))));
+    if node.has_synced && probe.is_linked && goes_back && is_replaced {
+        return Some(Finding::Overwritten);
+    }
+    if probe.standing == Standing::Outside {
+        // A node that compares histories writes one entry when it starts, so it is empty at 1.
+        let is_empty = probe.sequence == 0 || goes_back || was_replaced(node, probe);
+        let is_news = node.needs_resync || node.has_synced;
+        return (is_empty && is_news).then_some(Finding::Fresh);
+    }
+    if node.needs_resync {
+        let is_copy = was_replaced(node, probe) && shard.is_followed_by(probe);
+        return is_copy.then_some(Finding::Copied);
+    }
+    if node.has_synced && node.synced_at >= shard.forks.newest() {
+        return None;
+    }
+    let has_all = match node.role {
+        Role::Master => probe.role == Role::Master && probe.standing == Standing::At(version),
+        Role::Slave => shard.is_followed_by(probe) && probe.is_linked && probe.sequence >= goal?,
     };
-    let is_replaced = |index: usize| {
-        let mut nodes = cluster.nodes().zip(seen);
-        nodes.any(|((at, node), seen)| {
-            let is_stranger = matches!(seen, Err(NodeError::Stranger(_)));
-            at == index && node.role == Role::Master && is_stranger
-        })
-    };
-    let nodes = cluster.nodes().zip(seen);
-    let about = nodes.filter_map(|((index, node), seen)| {
-        let probe = seen.as_ref().ok()?;
-        let goes_back = before(&node.id).is_some_and(|before| probe.sequence < before);
-        if node.has_synced && probe.is_linked && goes_back && is_replaced(index) {
-            return Some((node, Finding::Overwritten));
-        }
-        let shard = &cluster.shards[index];
-        if probe.standing == Standing::Outside {
-            // A node that compares histories writes one entry when it starts, so it is empty at 1.
-            let has_less = before(&node.id).is_some_and(|before| probe.sequence < before);
-            let is_empty = probe.sequence == 0 || has_less || was_replaced(node, probe);
-            let is_news = node.needs_resync || node.has_synced;
-            return (is_empty && is_news).then_some((node, Finding::Fresh));
-        }
-        if node.needs_resync {
-            let is_copy = was_replaced(node, probe) && is_following(cluster, probe);
-            return is_copy.then_some((node, Finding::Copied));
-        }
-        if node.has_synced && node.synced_at >= shard.forks.newest() {
-            return None;
-        }
-        let master = shard.master()?;
-        if node.role == Role::Master {
-            let leads =
-                probe.role == Role::Master && probe.standing == Standing::At(cluster.version);
-            return leads.then_some((node, Finding::CaughtUp));
-        }
-        if !is_following(cluster, probe) {
-            return None;
-        }
-        let at = now(&master.id)?;
-        let goal = before(&master.id).unwrap_or(at).min(at);
-        (probe.is_linked && probe.sequence >= goal).then_some((node, Finding::CaughtUp))
-    });
-    about.collect()
+    has_all.then_some(Finding::CaughtUp)
 }
 
 #[cfg(test)]
@@ -161,14 +161,28 @@ mod tests {
     use crate::model::samples::cluster;
 
     fn says(standing: Standing, role: Role, sequence: u64) -> Seen {
-        Ok(Probe {
-            id: None,
-            standing,
-            role,
-            is_linked: role == Role::Slave,
-            last_contact_s: None,
-            sequence,
-        })
+        Ok(Probe::new(standing, role, sequence))
+    }
+
+    /// The findings about the first shard. `before` is a node's sequence number one probe ago.
+    fn findings<'a>(
+        cluster: &'a Cluster,
+        seen: &'a [Seen],
+        before: impl Fn(&NodeId) -> Option<u64>,
+    ) -> Vec<(&'a Node, Finding)> {
+        let shard = cluster.probed(seen).next().unwrap();
+        let (master, now) = shard.master().unwrap();
+        let goal = now
+            .as_ref()
+            .ok()
+            .map(|now| before(&master.id).unwrap_or(u64::MAX).min(now.sequence));
+        let about = |(node, seen): (&'a Node, _)| {
+            Some((
+                node,
+                finding(cluster.version, shard, (node, seen), before(&node.id), goal)?,
+            ))
+        };
+        shard.nodes().filter_map(about).collect()
     }
 
     /// What is found about the first of two nodes; the second one is its master at version 2.
@@ -176,7 +190,8 @@ mod tests {
         let master = says(Standing::At(2), Role::Master, 150);
         let first = &cluster.shards[0].nodes[0].id;
         let before = |id: &NodeId| before.filter(|_| id == first);
-        let found = findings(cluster, &[old, master], before);
+        let seen = [old, master];
+        let found = findings(cluster, &seen, before);
         let mut found = found.into_iter().filter(|(node, _)| node.id == *first);
         found.next().map(|(_, finding)| finding)
     }

@@ -1,12 +1,11 @@
 //! Checks that the expected node answers. The identity of a node is its id, not its address: a server that
 //! was emptied and restarted answers like the one before, and its replicas copy its empty data.
 
-use portolan_engine::{NodeError, Peer, Probe, Role, Standing};
-use tokio::time::timeout;
+use portolan_engine::{NodeError, Role, Standing};
 
-use super::health::Seen;
+use super::Nodes;
 use crate::model::{Cluster, Node};
-use crate::shards::Shards;
+use crate::probed::{ProbedShard, Seen};
 
 /// The answer, if it comes from the expected node.
 pub(super) fn as_meant(node: &Node, seen: Seen) -> Seen {
@@ -24,41 +23,41 @@ pub(super) fn as_meant(node: &Node, seen: Seen) -> Seen {
     }
 }
 
-impl Shards {
+impl Nodes {
     /// Finds masters that are gone although a server answers at their address. `seen` is in the order of
     /// [`Cluster::nodes`].
     pub(super) async fn unmask(&self, cluster: &Cluster, seen: &mut [Seen]) {
-        for (place, (index, node)) in cluster.nodes().enumerate() {
-            if node.role != Role::Master {
-                continue;
+        let mut gone = vec![];
+        for shard in cluster.probed(seen) {
+            if let Some(reason) = self.why_gone(cluster, shard).await {
+                gone.push((shard.index, reason));
             }
-            if came_back_empty(cluster, index, &seen[place], seen) {
-                seen[place] = Err(NodeError::Stranger(
-                    "it came back without its data, which its replicas have".into(),
-                ));
-                continue;
-            }
-            let Err(error) = &seen[place] else {
-                continue;
-            };
-            let is_evasive = matches!(
-                error,
-                NodeError::Refused(_) | NodeError::Password(_) | NodeError::Nonsense(_)
-            );
-            if is_evasive && self.is_lost(cluster, index, seen).await {
-                let text =
-                    format!("the other nodes have lost it, and the server at its address {error}");
-                seen[place] = Err(NodeError::Stranger(text));
+        }
+        for ((index, node), seen) in cluster.nodes().zip(seen) {
+            let reason = gone.iter().find(|(at, _)| *at == index);
+            if let (Role::Master, Some((_, reason))) = (node.role, reason) {
+                *seen = Err(NodeError::Stranger(reason.clone()));
             }
         }
     }
 
+    async fn why_gone(&self, cluster: &Cluster, shard: ProbedShard<'_>) -> Option<String> {
+        if came_back_empty(shard) {
+            return Some("it came back without its data, which its replicas have".into());
+        }
+        let (master, seen) = shard.master()?;
+        let error = seen.as_ref().err()?;
+        let is_evasive = matches!(
+            error,
+            NodeError::Refused(_) | NodeError::Password(_) | NodeError::Nonsense(_)
+        );
+        (is_evasive && self.is_lost(cluster, shard, master).await)
+            .then(|| format!("the other nodes have lost it, and the server at its address {error}"))
+    }
+
     /// Whether a replica is not linked to its master, and sees it as failing or without an address.
-    async fn is_lost(&self, cluster: &Cluster, index: usize, seen: &[Seen]) -> bool {
-        let Some(master) = cluster.shards[index].master() else {
-            return false;
-        };
-        for (replica, probe) in replicas(cluster, index, seen) {
+    async fn is_lost(&self, cluster: &Cluster, shard: ProbedShard<'_>, master: &Node) -> bool {
+        for (replica, probe) in shard.answering() {
             if probe.standing == Standing::Gossip && !probe.is_linked {
                 let peers = self.peers(cluster, replica).await;
                 let entry = peers.iter().find(|peer| peer.id == master.id);
@@ -69,51 +68,26 @@ impl Shards {
         }
         false
     }
-
-    /// What a node reports about itself and the others; empty if it does not answer in time.
-    pub(super) async fn peers(&self, cluster: &Cluster, node: &Node) -> Vec<Peer> {
-        let Ok(access) = self.secrets.access(node) else {
-            return vec![];
-        };
-        let peers = self.engines.of(cluster.engine).peers(&access);
-        let patience = self.options.with(&cluster.settings).probe_timeout();
-        let answer = timeout(patience, peers).await;
-        answer.ok().and_then(Result::ok).unwrap_or_default()
-    }
-}
-
-/// The replicas of a shard that answer as replicas.
-pub(super) fn replicas<'a>(
-    cluster: &'a Cluster,
-    index: usize,
-    seen: &'a [Seen],
-) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
-    let nodes = cluster.nodes().zip(seen);
-    nodes.filter_map(move |((at, node), seen)| {
-        let probe = seen.as_ref().ok()?;
-        let is_replica = node.role == Role::Slave && probe.role == Role::Slave;
-        (at == index && is_replica).then_some((node, probe))
-    })
 }
 
 /// Whether a master is empty and in no cluster, while a replica has its data. A master that has only lost its
 /// topology still has its data.
-fn came_back_empty(cluster: &Cluster, index: usize, master: &Seen, seen: &[Seen]) -> bool {
+fn came_back_empty(shard: ProbedShard<'_>) -> bool {
     /// Some servers write one entry when they start.
     const NOTHING: u64 = 1;
-    let Ok(master) = master else {
+    let Some((_, Ok(master))) = shard.master() else {
         return false;
     };
     let is_empty = master.standing == Standing::Outside && master.sequence <= NOTHING;
     is_empty
-        && replicas(cluster, index, seen).any(|(node, probe)| {
+        && shard.answering().any(|(node, probe)| {
             node.has_synced && probe.standing != Standing::Outside && probe.sequence > NOTHING
         })
 }
 
 #[cfg(test)]
 mod tests {
-    use portolan_engine::NodeId;
+    use portolan_engine::{NodeId, Probe};
 
     use super::*;
     use crate::model::samples::cluster;
@@ -121,11 +95,7 @@ mod tests {
     fn says(id: Option<&NodeId>, standing: Standing, role: Role, sequence: u64) -> Seen {
         Ok(Probe {
             id: id.cloned(),
-            standing,
-            role,
-            is_linked: role == Role::Slave,
-            last_contact_s: None,
-            sequence,
+            ..Probe::new(standing, role, sequence)
         })
     }
 
@@ -156,7 +126,7 @@ mod tests {
         let replica = says(None, Standing::At(1), Role::Slave, 90);
         let is_empty = |master: Seen, replica: &Seen| {
             let seen = [master, replica.clone()];
-            came_back_empty(&cluster, 0, &seen[0], &seen)
+            cluster.probed(&seen).any(came_back_empty)
         };
         let outside = |sequence| says(None, Standing::Outside, Role::Master, sequence);
         assert!(is_empty(outside(0), &replica));

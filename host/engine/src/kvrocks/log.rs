@@ -1,0 +1,216 @@
+//! Reads the write-ahead logs of nodes (`POLLUPDATES`, from Kvrocks 2.9). A replica logs the batches of its master
+//! byte for byte under the same sequence numbers, so the logs show whether two nodes have the same history.
+
+use super::Kvrocks;
+use crate::forks::Comparison;
+use crate::link::command;
+use crate::node::{Access, NodeError};
+
+/// How many batches one request reads, and how many requests one comparison makes.
+const PAGE: &str = "256";
+const PAGES: usize = 40;
+/// Part of the error for a sequence number beyond the end of the log.
+const BEYOND_THE_END: &str = "out of range";
+/// The key `replication_id_`. A node with `use-rsid-psync` writes it whenever it starts.
+const REPLICATION_ID: &str = "7265706C69636174696F6E5F69645F";
+
+/// One of RocksDB's write batches.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Batch {
+    /// The sequence number of its first write.
+    first: u64,
+    writes: u64,
+    /// Its records, in hexadecimal digits.
+    pub(super) records: String,
+}
+
+impl Batch {
+    /// Reads hexadecimal digits: the sequence number in 8 bytes, the count in 4, both little-endian, and the records.
+    fn parse(hex: &str) -> Option<Self> {
+        let first = u64::from_str_radix(hex.get(..16)?, 16).ok()?;
+        let writes = u32::from_str_radix(hex.get(16..24)?, 16).ok()?;
+        Some(Self {
+            first: first.swap_bytes(),
+            writes: writes.swap_bytes().into(),
+            records: hex.get(24..)?.to_owned(),
+        })
+    }
+
+    fn end(&self) -> u64 {
+        self.first.saturating_add(self.writes)
+    }
+
+    pub(super) fn covers(&self, sequence: u64) -> bool {
+        (self.first..self.end()).contains(&sequence)
+    }
+
+    /// Whether a log has this batch. Writes that were made at the same moment may be logged as one batch.
+    fn is_in(&self, log: &[Self]) -> bool {
+        let theirs = log.iter().find(|theirs| theirs.covers(self.first));
+        theirs.is_some_and(|theirs| {
+            theirs.records.contains(&self.records) || self.records.starts_with(&theirs.records)
+        })
+    }
+}
+
+impl Kvrocks {
+    /// The batches from the one with this sequence number on, or from the oldest one that is kept.
+    pub(super) async fn batches(
+        &self,
+        node: &Access,
+        from: u64,
+        most: &str,
+    ) -> Result<Vec<Batch>, NodeError> {
+        type Updates = (String, i64, String, i64, String, Vec<String>);
+        let poll = command(&[
+            "POLLUPDATES",
+            &from.saturating_sub(1).to_string(),
+            "MAX",
+            most,
+        ]);
+        let (.., updates) = match self.links.ask::<Updates>(node, &poll).await {
+            Err(NodeError::Refused(reason)) if reason.contains(BEYOND_THE_END) => {
+                return Ok(vec![]);
+            }
+            answer => answer?,
+        };
+        let batches: Option<Vec<Batch>> = updates.iter().map(|hex| Batch::parse(hex)).collect();
+        batches.ok_or_else(|| NodeError::Nonsense("POLLUPDATES: a batch without a header".into()))
+    }
+
+    pub(super) async fn compare_logs(
+        &self,
+        master: &Access,
+        replica: &Access,
+        mut from: u64,
+    ) -> Result<Option<Comparison>, NodeError> {
+        // Back to where the logs agree, in growing steps.
+        let (mut page, mut step) = (self.page(master, replica, from).await?, 64);
+        if page.is_none() {
+            return Ok(None);
+        }
+        while from > 1 && page.is_some_and(|page| page.missing > 0 && page.shared.is_none()) {
+            (from, step) = (from.saturating_sub(step).max(1), step.saturating_mul(4));
+            match self.page(master, replica, from).await? {
+                Some(earlier) => page = Some(earlier),
+                None => break,
+            }
+        }
+        let (mut shared, mut missing) = (0, 0);
+        for _ in 0..PAGES {
+            let Some(this) = page.take() else {
+                break;
+            };
+            if missing == 0 {
+                shared = this.shared.unwrap_or(shared);
+            }
+            missing += this.missing;
+            if let Some(next) = this.next {
+                page = self.page(master, replica, next).await?;
+            }
+        }
+        Ok(Some(match missing {
+            0 => Comparison::Contained,
+            missing => Comparison::Diverged { shared, missing },
+        }))
+    }
+
+    /// None if a node no longer has this part of its log, or is too old to show it.
+    async fn page(
+        &self,
+        master: &Access,
+        replica: &Access,
+        from: u64,
+    ) -> Result<Option<Page>, NodeError> {
+        // The replica first: what it has from its master is in the master's log by then.
+        let compared = async {
+            let ours = self.batches(replica, from, PAGE).await?;
+            Ok(Page::of(&ours, &self.batches(master, from, PAGE).await?))
+        };
+        match compared.await {
+            Err(NodeError::Refused(_)) => Ok(None),
+            page => page.map(Some),
+        }
+    }
+}
+
+/// The comparison of a part of two logs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Page {
+    /// The last write that both have, before the first that the master lacks.
+    shared: Option<u64>,
+    /// How many of the replica's writes the master lacks.
+    missing: u64,
+    /// Where the next part begins; none if a log has ended.
+    next: Option<u64>,
+}
+
+impl Page {
+    /// Compares what both parts cover; all of the replica's if the master's log has ended.
+    fn of(ours: &[Batch], theirs: &[Batch]) -> Self {
+        let start = theirs.first().map_or(0, |batch| batch.first);
+        let end = theirs.last().map_or(u64::MAX, Batch::end);
+        let mut page = Self::default();
+        for batch in ours.iter().filter(|batch| batch.first < end) {
+            page.next = (!theirs.is_empty()).then(|| batch.end());
+            if !batch.is_in(theirs) {
+                let is_news = batch.first >= start && !batch.records.contains(REPLICATION_ID);
+                page.missing += if is_news { batch.writes } else { 0 };
+            } else if page.missing == 0 {
+                page.shared = Some(batch.end().saturating_sub(1));
+            }
+        }
+        page
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn log(first: u64, records: &[&str]) -> Vec<Batch> {
+        let batch = |(first, records): (u64, &&str)| Batch {
+            first,
+            writes: 1,
+            records: (*records).to_owned(),
+        };
+        (first..).zip(records).map(batch).collect()
+    }
+
+    #[test]
+    fn a_batch_says_which_writes_it_holds() {
+        let batch = Batch::parse("650000000000000003000000030132").unwrap();
+        assert_eq!((batch.first, batch.writes), (101, 3));
+        assert_eq!(batch.records, "030132");
+        assert!(batch.covers(103) && !batch.covers(104));
+    }
+
+    #[test]
+    fn writes_are_missing_where_the_master_has_others_or_none() {
+        let ours = log(5, &["A1", "B2", "C3"]);
+        let compared = |ours: &[Batch], theirs: &[Batch]| {
+            let page = Page::of(ours, theirs);
+            (page.shared, page.missing, page.next)
+        };
+        assert_eq!(compared(&ours, &ours), (Some(7), 0, Some(8)));
+        let others = log(5, &["A1", "D4", "C3"]);
+        assert_eq!(compared(&ours, &others), (Some(5), 1, Some(8)));
+        assert_eq!(compared(&ours, &[]), (None, 3, None), "its log has ended");
+        assert_eq!(compared(&ours, &log(5, &["A1"])), (Some(5), 0, Some(6)));
+        let expired = log(7, &["C3"]);
+        assert_eq!(compared(&ours, &expired), (Some(7), 0, Some(8)));
+        let restarted = log(5, &[REPLICATION_ID]);
+        assert_eq!(compared(&restarted, &ours).1, 0, "no client wrote it");
+    }
+
+    proptest! {
+        #[test]
+        fn no_text_breaks_the_reader_of_batches(text in "[0-9A-F+é]{0,40}") {
+            if let Some(batch) = Batch::parse(&text) {
+                prop_assert!(text.ends_with(&batch.records) && batch.end() >= batch.first);
+            }
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! Reads the state of a node.
+
+use redis::Pipeline;
+
+use super::text::parse_version;
+use super::{Kvrocks, hold};
+use crate::engine::Engine;
+use crate::info::{self, field, number};
+use crate::link::command;
+use crate::node::{Access, NodeError, Probe, Standing, WriteError};
+use crate::topology::Role;
+
+/// A disk with less room than this may refuse the next write, in bytes.
+const LITTLE_ROOM: u64 = 1 << 20;
+/// Commands that nearly always write, as `INFO` counts their calls.
+const WRITING: [&str; 16] = [
+    "set", "setex", "psetex", "mset", "incr", "incrby", "append", "hset", "hmset", "hincrby",
+    "lpush", "rpush", "sadd", "zadd", "xadd", "json.set",
+];
+
+/// What the last probe of a master has shown about its writes. No line of `INFO` says that it refuses them: the count
+/// of errors misses some causes, and stays when RocksDB has recovered.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Writes {
+    calls: u64,
+    sequence: u64,
+    errors: u64,
+    is_refused: bool,
+}
+
+impl Writes {
+    fn of(info: &str, sequence: u64) -> Self {
+        let counts = info.lines().filter_map(|line| {
+            let (name, rest) = line.strip_prefix("cmdstat_")?.split_once(":calls=")?;
+            let calls: u64 = rest.split(',').next()?.parse().ok()?;
+            WRITING.contains(&name).then_some(calls)
+        });
+        Self {
+            calls: counts.sum(),
+            sequence,
+            errors: number(info, "num_background_errors").unwrap_or(0),
+            is_refused: false,
+        }
+    }
+
+    /// Whether writes may fail now.
+    fn are_doubtful(self, before: Self) -> bool {
+        let go_nowhere = self.calls > before.calls && self.sequence == before.sequence;
+        before.is_refused || go_nowhere || self.errors > before.errors
+    }
+}
+
+impl Kvrocks {
+    pub(super) async fn read_state(&self, node: &Access) -> Result<Probe, NodeError> {
+        let mut commands = Pipeline::new();
+        commands.cmd("CLUSTERX").arg("MYID");
+        commands.cmd("CLUSTERX").arg("VERSION");
+        commands.cmd("INFO");
+        let (id, version, info): (String, String, String) =
+            self.links.ask_all(node, &commands).await?;
+        // While it replaces its data with a full copy, it leaves out the section on replication.
+        if field(&info, "loading") == Some("1") {
+            return Err(NodeError::Loading);
+        }
+        let standing = parse_version(&version)?.map_or(Standing::Outside, Standing::At);
+        let mut probe = info::probe(&info, &id, standing)?;
+        probe.process = process(&info);
+        probe.is_held = hold::is_held(&info);
+        let mut writes = Writes::of(&info, probe.sequence);
+        let before = self
+            .writes
+            .lock()
+            .get(&node.addr)
+            .copied()
+            .unwrap_or_default();
+        let is_doubtful = writes.are_doubtful(before) || no_room(&info).is_some();
+        let reason = match probe.role {
+            Role::Master if is_doubtful => self.try_write(node, &probe).await?,
+            Role::Master => None,
+            Role::Slave => no_room(&info).map(str::to_owned),
+        };
+        writes.is_refused = reason.is_some();
+        self.writes.lock().insert(node.addr.clone(), writes);
+        probe.write_error = reason.map(|reason| WriteError {
+            reason,
+            is_storage: true,
+        });
+        Ok(probe)
+    }
+
+    /// Why a master refuses a write. A message goes through its log like any write, and leaves no key.
+    async fn try_write(&self, node: &Access, probe: &Probe) -> Result<Option<String>, NodeError> {
+        let members = self.topology(node).await?.unwrap_or_default().members;
+        let me = members.iter().find(|it| Some(&it.id) == probe.id.as_ref());
+        // A master without slots may be fenced for a failover, and its sequence number must stand still.
+        if me.is_none_or(|me| me.slots.is_empty()) {
+            return Ok(None);
+        }
+        let write = command(&["PUBLISH", "__portolan__:probe", ""]);
+        match self.links.ask::<redis::Value>(node, &write).await {
+            Ok(_) => Ok(None),
+            Err(NodeError::Refused(reason)) => Ok(Some(reason)),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// The id of the process and the second of its start: in a container, every process has the same id.
+fn process(info: &str) -> Option<String> {
+    let id = field(info, "process_id")?;
+    let now_s = number::<u64>(info, "server_time_usec").map(|usec| usec / 1_000_000);
+    let started = now_s.zip(number(info, "uptime_in_seconds"));
+    let started = started.map_or(0, |(now_s, uptime_s)| now_s.saturating_sub(uptime_s));
+    Some(format!("{id}@{started}"))
+}
+
+/// Why a node has no room for more data.
+fn no_room(info: &str) -> Option<&'static str> {
+    let count = |name| number::<u64>(info, name).unwrap_or(0);
+    let is_full = |used, total, room| count(total) > 0 && count(used) + room >= count(total);
+    if is_full("used_disk_size", "disk_capacity", LITTLE_ROOM) {
+        Some("its disk is full")
+    } else if is_full("used_db_size", "max_db_size", 0) {
+        Some("it has reached `max-db-size`")
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_keeps_its_name_until_it_is_restarted() {
+        let named = |now_s: u64, uptime_s: u64| {
+            process(&format!(
+                "process_id:1\r\nserver_time_usec:{now_s}993236\r\nuptime_in_seconds:{uptime_s}\r\n"
+            ))
+        };
+        assert_eq!(named(1_000, 10), named(1_500, 510));
+        assert_ne!(named(1_000, 10), named(1_500, 3));
+    }
+
+    #[test]
+    fn writes_are_doubtful_after_an_error_or_if_they_leave_no_trace() {
+        let writes = |sets: u64, gets: u64, sequence, errors: u64| {
+            let info = format!(
+                "cmdstat_set:calls={sets},usec=9\r\ncmdstat_get:calls={gets},usec=9\r\n\
+                 num_background_errors:{errors}\r\n"
+            );
+            Writes::of(&info, sequence)
+        };
+        let before = writes(5, 5, 5, 1);
+        assert!(!writes(9, 5, 9, 1).are_doubtful(before));
+        assert!(!writes(5, 9, 5, 1).are_doubtful(before), "only reads");
+        assert!(writes(9, 5, 5, 1).are_doubtful(before));
+        assert!(writes(5, 5, 5, 2).are_doubtful(before));
+    }
+
+    #[test]
+    fn the_disk_and_the_limit_of_the_database_can_be_full() {
+        for info in [
+            "disk_capacity:9000000\nused_disk_size:8999999",
+            "used_db_size:11\nmax_db_size:10",
+        ] {
+            assert!(no_room(info).is_some(), "{info}");
+        }
+        let well = "used_db_size:11\nmax_db_size:0\n\
+                    disk_capacity:9000000\nused_disk_size:10";
+        assert_eq!(no_room(well), None);
+    }
+}

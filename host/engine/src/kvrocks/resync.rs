@@ -1,0 +1,85 @@
+//! Makes a replica copy all of its master's data again.
+//!
+//! Kvrocks has no command for that, and `FLUSHALL` does not reset the sequence number. But a replica whose sequence
+//! number is beyond its master's gets a full copy. So the replica becomes a master without slots for a moment, and
+//! logs padding until it is well ahead. It keeps its data until the copy has arrived.
+
+use redis::Cmd;
+
+use super::Kvrocks;
+use super::text::lines;
+use crate::engine::Engine;
+use crate::node::{Access, NodeError, Standing};
+use crate::topology::{Role, Topology};
+
+/// How far the replica gets ahead: more than a master writes while the replica connects.
+const LEAD: u32 = 100_000;
+/// How many batches of padding it may take to get that far ahead.
+const BATCHES: usize = 50;
+/// Part of the error for a command that a release does not have.
+const NO_COMMAND: &str = "unknown command";
+
+impl Kvrocks {
+    /// Returns the sequence number of the last padding.
+    pub(super) async fn force_full_sync(
+        &self,
+        replica: &Access,
+        master: &Access,
+        topology: &Topology,
+    ) -> Result<u64, NodeError> {
+        let probe = self.probe(replica).await?;
+        let mut apart = topology.clone();
+        let mut members = apart.members.iter_mut();
+        let me = members.find(|member| Some(&member.id) == probe.id.as_ref());
+        let is_told = probe.standing == Standing::At(topology.version);
+        let Some(me) = me.filter(|me| is_told && me.role == Role::Slave) else {
+            return Err(NodeError::Refused("it has another topology".into()));
+        };
+        (me.role, me.master) = (Role::Master, None);
+        self.force_nodes(replica, &lines(&apart), topology.version)
+            .await?;
+        let mark = self.overtake(replica, master).await;
+        self.force_nodes(replica, &lines(topology), topology.version)
+            .await?;
+        mark
+    }
+
+    async fn overtake(&self, replica: &Access, master: &Access) -> Result<u64, NodeError> {
+        for _ in 0..BATCHES {
+            self.pad(replica, LEAD).await?;
+            // The last batch is small, because it is read again and again.
+            self.pad(replica, 1).await?;
+            let ours = self.probe(replica).await?.sequence;
+            if ours >= self.probe(master).await?.sequence + u64::from(LEAD / 2) {
+                return Ok(ours);
+            }
+        }
+        Err(NodeError::Refused("it is too far behind its master".into()))
+    }
+
+    /// Logs a batch that deletes the empty key of RocksDB's default column family, which Kvrocks never writes. Such
+    /// a record is two zero bytes: its type, and the length of its key.
+    async fn pad(&self, node: &Access, writes: u32) -> Result<(), NodeError> {
+        let mut batch = vec![0; 12 + 2 * writes as usize];
+        batch[8..12].copy_from_slice(&writes.to_le_bytes());
+        let mut apply = Cmd::new();
+        apply.arg("APPLYBATCH").arg(batch);
+        self.links.ask::<redis::Value>(node, &apply).await.map(drop)
+    }
+
+    /// A full copy replaces the replica's log, too.
+    pub(super) async fn has_lost_padding(
+        &self,
+        replica: &Access,
+        mark: u64,
+    ) -> Result<bool, NodeError> {
+        if self.probe(replica).await?.sequence < mark {
+            return Ok(true);
+        }
+        match self.batches(replica, mark, "1").await {
+            Ok(log) => Ok(!log.iter().any(|it| it.covers(mark) && it.records == "0000")),
+            Err(NodeError::Refused(reason)) => Ok(!reason.contains(NO_COMMAND)),
+            Err(error) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Keeps a replica from its master.
+//!
+//! A replica in cluster mode cannot be detached without losing its data. So its `masterauth` gets a prefix, and the
+//! master refuses its next connection. The prefix shows any leader that the node is held, and what to restore.
+
+use zeroize::Zeroizing;
+
+use super::Redis;
+use crate::node::{Access, NodeError};
+
+const PREFIX: &str = "held-by-portolan:";
+const SETTING: &str = "masterauth";
+
+impl Redis {
+    pub(super) async fn is_held(&self, node: &Access) -> Result<bool, NodeError> {
+        let password = self.master_password(node).await?;
+        Ok(password.is_some_and(|password| password.starts_with(PREFIX)))
+    }
+
+    pub(super) async fn spoil_password(&self, node: &Access) -> Result<(), NodeError> {
+        let password = self.master_password(node).await?;
+        let password =
+            password.ok_or_else(|| NodeError::Refused("it does not allow CONFIG GET".into()))?;
+        if password.starts_with(PREFIX) {
+            return Ok(());
+        }
+        let spoilt = Zeroizing::new([PREFIX, &password].concat());
+        self.tell(node, &["CONFIG", "SET", SETTING, &spoilt]).await
+    }
+
+    pub(super) async fn restore_password(&self, node: &Access) -> Result<(), NodeError> {
+        let password = self.master_password(node).await?;
+        match password.as_ref().and_then(|it| it.strip_prefix(PREFIX)) {
+            Some(own) => self.tell(node, &["CONFIG", "SET", SETTING, own]).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn master_password(&self, node: &Access) -> Result<Option<Zeroizing<String>>, NodeError> {
+        Ok(self.links.setting(node, SETTING).await?.map(Zeroizing::new))
+    }
+}

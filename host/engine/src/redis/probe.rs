@@ -1,0 +1,115 @@
+//! Reads the state of a node.
+
+use redis::Pipeline;
+
+use super::{Redis, stranger};
+use crate::info::{self, field, number};
+use crate::node::{Access, Lineage, NodeError, Probe, Standing, WriteError};
+use crate::topology::Role;
+
+impl Redis {
+    pub(super) async fn read_state(&self, node: &Access) -> Result<Probe, NodeError> {
+        let mut commands = Pipeline::new();
+        commands.cmd("CLUSTER").arg("MYID");
+        commands.cmd("CLUSTER").arg("INFO");
+        commands.cmd("INFO");
+        let answers = self.links.ask_all(node, &commands).await;
+        let (id, cluster, info): (String, String, String) = answers.map_err(stranger)?;
+        // Valkey answers while it loads its data, and then reports that it is a master.
+        if field(&info, "loading") == Some("1") {
+            return Err(NodeError::Loading);
+        }
+        let mut probe = info::probe(&info, &id, Standing::Gossip)?;
+        probe.process = field(&info, "run_id").map(str::to_owned);
+        probe.lineage = lineage(&info);
+        probe.is_cluster_down = field(&cluster, "cluster_state") != Some("ok");
+        probe.is_held = probe.role == Role::Slave && !probe.is_linked && self.is_held(node).await?;
+        probe.write_error = match self.storage_error(node, &info).await? {
+            None if probe.role == Role::Master => limit_error(&info),
+            error => error,
+        };
+        Ok(probe)
+    }
+
+    /// Whether a failed snapshot stops writes depends on settings. `PING` gets the error that a write would get.
+    async fn storage_error(
+        &self,
+        node: &Access,
+        info: &str,
+    ) -> Result<Option<WriteError>, NodeError> {
+        let has_failed = |name| field(info, name) == Some("err");
+        if !has_failed("rdb_last_bgsave_status") && !has_failed("aof_last_write_status") {
+            return Ok(None);
+        }
+        match self.tell(node, &["PING"]).await {
+            Err(NodeError::Refused(reason)) => Ok(Some(WriteError {
+                reason,
+                is_storage: true,
+            })),
+            answer => answer.map(|()| None),
+        }
+    }
+}
+
+/// The limit of the operator's at which a master refuses writes.
+fn limit_error(info: &str) -> Option<WriteError> {
+    let bytes = |name| number::<u64>(info, name).unwrap_or(0);
+    let used = bytes("used_memory").saturating_sub(bytes("mem_not_counted_for_evict"));
+    let evicts = field(info, "maxmemory_policy") != Some("noeviction");
+    let reason = if !evicts && (1..used).contains(&bytes("maxmemory")) {
+        "OOM it has reached `maxmemory`, and evicts nothing"
+    } else if field(info, "min_slaves_good_slaves") == Some("0") {
+        "NOREPLICAS it has fewer replicas than `min-replicas-to-write`"
+    } else {
+        return None;
+    };
+    Some(WriteError {
+        reason: reason.to_owned(),
+        is_storage: false,
+    })
+}
+
+fn lineage(info: &str) -> Option<Lineage> {
+    // The first offset that is not the parent's; -1 without a parent.
+    let own = number::<u64>(info, "second_repl_offset");
+    let parent = field(info, "master_replid2").zip(own);
+    let databases = info.lines().filter_map(|line| line.split_once(":keys="));
+    let keys = databases.filter_map(|(_, rest)| rest.split(',').next()?.parse::<u64>().ok());
+    Some(Lineage {
+        id: field(info, "master_replid")?.to_owned(),
+        parent: parent.map(|(id, own)| (id.to_owned(), own.saturating_sub(1))),
+        keys: keys.sum(),
+        is_logged: field(info, "aof_enabled") == Some("1"),
+        unsaved: number(info, "rdb_changes_since_last_save").unwrap_or(0),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_master_that_has_loaded_a_snapshot_names_the_history_of_that() {
+        let info = |own: i64| {
+            format!(
+                "master_replid:new\r\nmaster_replid2:old\r\nsecond_repl_offset:{own}\r\n\
+                 db0:keys=5,expires=0\r\ndb3:keys=2,expires=1\r\n"
+            )
+        };
+        let loaded = lineage(&info(101)).unwrap();
+        assert_eq!(loaded.parent, Some(("old".into(), 100)));
+        assert_eq!(loaded.keys, 7);
+        assert_eq!(lineage(&info(-1)).unwrap().parent, None);
+    }
+
+    #[test]
+    fn a_full_memory_refuses_writes_only_if_nothing_is_evicted() {
+        let refuses = |limit: u64, policy: &str| {
+            let info = format!("used_memory:100\nmaxmemory:{limit}\nmaxmemory_policy:{policy}");
+            limit_error(&info).is_some()
+        };
+        assert!(refuses(99, "noeviction"));
+        assert!(!refuses(99, "allkeys-lru") && !refuses(0, "noeviction"));
+        assert!(!refuses(100, "noeviction"));
+    }
+}

@@ -1,0 +1,156 @@
+//! Decides what to do for all shards of a cluster at once. It is a pure function of the stored cluster, what a round
+//! has observed, and what the leader remembers: no I/O, no clock, no randomness.
+//!
+//! **The rule:** while a living node holds an acknowledged write, nothing destroys its last copy. Where asynchronous
+//! replication loses writes, an event counts them.
+//!
+//! For each shard, in this order:
+//! 1. `follow`: a master that the nodes have chosen themselves is the master.
+//! 2. `data`: which nodes have the shard's data.
+//! 3. `restart`: whether a master that was restarted still has its data.
+//! 4. `handover`: a fenced master is replaced, or gets its slots back.
+//! 5. `failover`: a master that is down or refuses writes is replaced, unless there is an `objection`.
+//! 6. `repair`: what each node needs in order to agree with the result.
+
+mod data;
+mod failover;
+mod follow;
+mod handover;
+mod objection;
+mod repair;
+mod restart;
+#[cfg(test)]
+mod tests;
+
+use portolan_engine::NodeId;
+
+pub(crate) use self::data::note_versions;
+pub(crate) use self::failover::{candidate, given_up, is_barred};
+pub(crate) use self::handover::complete_handover;
+pub(crate) use self::objection::peers_object;
+pub(super) use self::repair::Repair;
+use super::health::{Health, Reading};
+use super::observe::{Evidence, Observation};
+use crate::events::{EventKind, NewEvent};
+use crate::model::{Cluster, Node};
+use crate::options::ShardsOptions;
+use crate::probed::ProbedShard;
+
+/// All that a decision depends on.
+pub(super) struct Situation<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) observation: &'a Observation,
+    pub(super) health: &'a Health,
+    /// With the cluster's own settings.
+    pub(super) options: &'a ShardsOptions,
+    /// Whether all members can read handovers and losses.
+    pub(super) is_upgraded: bool,
+    /// Whether to compare the full topology of nodes that have the right version.
+    pub(super) compares: bool,
+    /// The nodes at which such a comparison has found other content.
+    pub(super) differing: &'a [String],
+}
+
+impl Situation<'_> {
+    fn evidence(&self, shard: ProbedShard<'_>) -> &Evidence {
+        &self.observation.evidence[shard.index]
+    }
+
+    /// Whether slots are moving to a shard.
+    fn imports(&self, shard: ProbedShard<'_>) -> bool {
+        let mut moving = self.observation.moving.iter();
+        moving.any(|job| {
+            job.ends(self.cluster)
+                .is_some_and(|(_, to)| to == shard.index)
+        })
+    }
+
+    /// Whether a replica of a shard cannot answer because it is being held.
+    fn is_holding(&self, shard: ProbedShard<'_>) -> bool {
+        let pending = &self.observation.holds.pending;
+        shard
+            .replicas()
+            .any(|(node, seen)| seen.is_err() && pending.contains(&node.id))
+    }
+}
+
+/// What to do.
+#[derive(Debug)]
+pub(super) struct Decision {
+    /// The cluster to store, before anything else is done.
+    pub(super) cluster: Cluster,
+    /// The events to store with it.
+    pub(super) events: Vec<NewEvent>,
+    /// Problems to report once, however many rounds they last.
+    pub(super) notices: Vec<NewEvent>,
+    /// Masters whose process is new, and whose data counts from now on.
+    pub(super) trusted: Vec<(NodeId, Reading)>,
+    pub(super) repairs: Vec<(Node, Repair)>,
+    /// Whether a shard is changing its master, so that the next rounds should come quickly.
+    pub(super) is_urgent: bool,
+}
+
+impl Decision {
+    /// Keeps only what is right although the cluster could not be stored.
+    pub(super) fn fall_back(&mut self, stored: &Cluster) {
+        let is_same = self.cluster.version == stored.version;
+        self.trusted.clear();
+        self.repairs.retain(|(node, repair)| match repair {
+            Repair::Hold => true,
+            Repair::Release | Repair::Resync => false,
+            Repair::Push(_) | Repair::Compare(_) => {
+                is_same && stored.nodes().any(|(_, unchanged)| unchanged == node)
+            }
+        });
+    }
+
+    fn has_new_master(&self, shard: ProbedShard<'_>) -> bool {
+        let masters = [shard.shard, &self.cluster.shards[shard.index]];
+        let [old, new] = masters.map(|shard| shard.master().map(|master| &master.id));
+        old != new
+    }
+
+    /// Makes a replica the master. `sequence` is its sequence number.
+    fn promote(&mut self, index: usize, replica: &Node, sequence: u64, text: String) {
+        if self
+            .cluster
+            .promote(index, &replica.id, Some(sequence))
+            .is_ok()
+        {
+            self.events.push((EventKind::Failover, text));
+            self.is_urgent = true;
+        }
+    }
+}
+
+pub(super) fn decide(situation: &Situation<'_>) -> Decision {
+    let (cluster, seen) = (situation.cluster, &situation.observation.seen);
+    let mut decision = Decision {
+        cluster: cluster.clone(),
+        events: vec![],
+        notices: vec![],
+        trusted: vec![],
+        repairs: vec![],
+        is_urgent: false,
+    };
+    note_versions(&mut decision.cluster, seen);
+    let current = cluster
+        .probed(seen)
+        .filter(|it| !situation.evidence(*it).is_outdated);
+    for shard in current {
+        let steps = [
+            follow::decide,
+            data::decide,
+            restart::decide,
+            handover::decide,
+            failover::decide,
+        ];
+        for step in steps {
+            if !decision.has_new_master(shard) {
+                step(situation, shard, &mut decision);
+            }
+        }
+    }
+    repair::decide(situation, &mut decision);
+    decision
+}

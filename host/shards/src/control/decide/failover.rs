@@ -1,0 +1,292 @@
+//! Automatic failover: replaces masters that are down, or refuse writes.
+
+use std::collections::BTreeMap;
+
+use portolan_engine::{EngineKind, NodeId, Peer, Probe, WriteError};
+
+use super::{Decision, Situation, objection};
+use crate::events::{EventKind, NewEvent, writes_lost};
+use crate::model::Node;
+use crate::probed::ProbedShard;
+
+/// Clusters up to this size have no safe mode: a percentage of so few nodes says nothing.
+const SAFE_MODE_ABOVE: usize = 10;
+/// How long a replica may take to catch up with a master that refuses writes, in milliseconds.
+const CATCH_UP_MS: u64 = 2_000;
+pub(super) const SWITCHED_OFF: &str =
+    "automatic failover is switched off; replace it with POST …/failover";
+
+pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision: &mut Decision) {
+    let Some((master, seen)) = shard.master() else {
+        return;
+    };
+    let health = situation.health;
+    let has_refused = health.refusals(&master.id) >= situation.options.failover_after;
+    let (state, replaced) = match seen {
+        // Its replicas answer again in a moment, and one of them may have the most.
+        _ if situation.is_holding(shard) => return,
+        Err(_) if health.is_down(&master.id) => (
+            "is down".to_owned(),
+            replace_absent(situation, shard, master, decision),
+        ),
+        Ok(
+            probe @ Probe {
+                write_error: Some(error),
+                ..
+            },
+        ) if has_refused && shard.shard.handover.is_none() => {
+            let replaced = replace_refusing(situation, shard, (master, probe), error, decision);
+            ("refuses writes".to_owned(), replaced)
+        }
+        _ => return,
+    };
+    if let Err(reason) = replaced {
+        let text = format!(
+            "{}, the master of shard {}, {state} and is not replaced: {reason}",
+            master.addr, shard.index
+        );
+        decision.notices.push((EventKind::FailoverRefused, text));
+    }
+}
+
+/// The error is the reason why the master stays.
+fn replace_absent(
+    situation: &Situation<'_>,
+    shard: ProbedShard<'_>,
+    master: &Node,
+    decision: &mut Decision,
+) -> Result<(), String> {
+    let Situation {
+        cluster,
+        health,
+        options,
+        ..
+    } = situation;
+    let (index, evidence) = (shard.index, situation.evidence(shard));
+    if !options.automatic_failover {
+        return Err(SWITCHED_OFF.into());
+    }
+    let (all, down) = (cluster.nodes().count(), health.down());
+    if all > SAFE_MODE_ABOVE && down > all * options.safe_mode_percent as usize / 100 {
+        return Err(format!(
+            "{down} of {all} nodes do not answer, which points to a network failure (safe mode)"
+        ));
+    }
+    let known = health.reading(&master.id).map(|it| it.sequence);
+    let (replica, sequence) = candidate(shard, &evidence.views, known)?;
+    if let Some(objection) = objection::against_failover(situation, shard) {
+        return Err(objection);
+    }
+    // A replica that must not become the master may have more than the master was seen with.
+    let others = shard.copies().map(|(_, probe)| probe.sequence);
+    let had = known.max(others.filter(|theirs| *theirs > sequence).max());
+    let lag = had.unwrap_or(sequence).saturating_sub(sequence);
+    let unit = cluster.engine.unit_of_lag();
+    let accept =
+        "bring the old master back, or accept the loss with POST …/failover {\"force\": true}";
+    if let Some(most) = options
+        .failover_max_lag
+        .of(cluster.engine)
+        .filter(|most| lag > *most)
+    {
+        return Err(format!(
+            "{}, the replica with the most data, is {lag} {unit} behind it, and failover_max_lag allows \
+             {most}: {accept}",
+            replica.addr
+        ));
+    }
+    if lag > 0 && situation.imports(shard) {
+        return Err(format!(
+            "{} is {lag} {unit} behind it, and may lack keys of the slots that are moving there: {accept}",
+            replica.addr
+        ));
+    }
+    let Some(votes) = evidence.votes else {
+        return Ok(());
+    };
+    if !votes.is_majority() {
+        return Err(format!(
+            "only {} of {} voters cannot reach it",
+            votes.down, votes.voters
+        ));
+    }
+    let (given_up, lost) = given_up(cluster.engine, index, had, sequence);
+    let text = format!(
+        "{} takes over shard {index} from {}, which {} of {} voters cannot reach{given_up}",
+        replica.addr, master.addr, votes.down, votes.voters
+    );
+    decision.promote(index, replica, sequence, text);
+    decision.events.extend(lost);
+    Ok(())
+}
+
+/// A master that answers hands over, so nothing is lost. The error is the reason why it stays.
+fn replace_refusing(
+    situation: &Situation<'_>,
+    shard: ProbedShard<'_>,
+    (master, probe): (&Node, &Probe),
+    error: &WriteError,
+    decision: &mut Decision,
+) -> Result<(), String> {
+    if !situation.options.automatic_failover {
+        return Err(SWITCHED_OFF.into());
+    }
+    if !error.is_storage {
+        return Err(format!(
+            "a replica would refuse them, too: {}",
+            error.reason
+        ));
+    }
+    let hands_over = situation.cluster.engine.hands_over();
+    let views = &situation.evidence(shard).views;
+    let fit = shard.copies().find(|(node, theirs)| {
+        let has_all = theirs.is_linked && (hands_over || theirs.sequence >= probe.sequence);
+        has_all && theirs.write_error.is_none() && !is_barred(node, theirs, views)
+    });
+    let (replica, theirs) = fit.ok_or("no replica has all of its data and can write")?;
+    let reason = format!("which refuses writes: {}", error.reason);
+    if !hands_over && situation.is_upgraded {
+        decision
+            .cluster
+            .begin_handover(shard.index, &replica.id, CATCH_UP_MS, reason);
+        decision.is_urgent = true;
+        return Ok(());
+    }
+    let text = format!(
+        "{} takes over shard {} from {}, {reason}",
+        replica.addr, shard.index, master.addr
+    );
+    decision.promote(shard.index, replica, theirs.sequence, text);
+    Ok(())
+}
+
+/// How much is lost with a master whose last known sequence number is `had`: the end of a sentence, and the event
+/// that counts it.
+pub(crate) fn given_up(
+    kind: EngineKind,
+    index: usize,
+    had: Option<u64>,
+    sequence: u64,
+) -> (String, Option<NewEvent>) {
+    let unit = kind.unit_of_lag();
+    let lost = had.map(|had| had.saturating_sub(sequence));
+    let text = match lost {
+        Some(0) => format!("; it has all that was seen there (sequence {sequence})"),
+        Some(lost) => format!("; {lost} {unit} at least are given up (sequence {sequence})"),
+        None => format!("; how much is given up is not known (sequence {sequence})"),
+    };
+    let event = lost.filter(|lost| *lost > 0).map(|lost| {
+        let cause = "its new master did not get them from the old one";
+        writes_lost(index, &format!("at least {lost} {unit}"), cause)
+    });
+    (text, event)
+}
+
+/// Whether a replica's operator does not want it to be chosen as a master.
+pub(crate) fn is_barred(node: &Node, probe: &Probe, views: &BTreeMap<NodeId, Vec<Peer>>) -> bool {
+    let mut own = views.get(&node.id).into_iter().flatten();
+    probe.is_barred || own.any(|peer| peer.id == node.id && peer.is_barred)
+}
+
+/// The replica of a shard with the most data, and its sequence number; the error says why there is none. A replica
+/// without data is not chosen if the old master is known to have had some (`master_had`).
+pub(crate) fn candidate<'a>(
+    shard: ProbedShard<'a>,
+    views: &BTreeMap<NodeId, Vec<Peer>>,
+    master_had: Option<u64>,
+) -> Result<(&'a Node, u64), String> {
+    let index = shard.index;
+    let copies = shard
+        .copies()
+        .filter(|(_, it)| it.sequence > 0 || master_had.unwrap_or(0) == 0);
+    let (barred, fit): (Vec<_>, Vec<_>) =
+        copies.partition(|(node, probe)| is_barred(node, probe, views));
+    // The first of equals.
+    let best = fit
+        .into_iter()
+        .rev()
+        .max_by_key(|(_, probe)| probe.sequence);
+    best.map(|(node, probe)| (node, probe.sequence)).ok_or_else(|| match barred.first() {
+        Some((node, _)) => format!(
+            "{} has the priority 0 or `cluster-replica-no-failover`, and shard {index} has no other replica \
+             with its data: to promote it all the same, name it as \"preferred_node_id\"",
+            node.addr
+        ),
+        None if shard.replicas().next().is_none() => format!("shard {index} has no replica: add one"),
+        None => format!(
+            "no replica of shard {index} answers, follows the master and was ever seen with its data, \
+             migrated slots included"
+        ),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_engine::{NodeError, Role, Standing};
+
+    use super::*;
+    use crate::model::Cluster;
+    use crate::model::samples::cluster;
+    use crate::probed::Seen;
+
+    fn most_advanced(cluster: &Cluster, seen: &[Seen], had: Option<u64>) -> Result<u16, String> {
+        let shard = cluster.probed(seen).next().unwrap();
+        candidate(shard, &BTreeMap::new(), had).map(|(node, _)| node.addr.port())
+    }
+
+    fn at(sequence: u64) -> Seen {
+        Ok(Probe::new(Standing::At(1), Role::Slave, sequence))
+    }
+
+    fn gone() -> Seen {
+        Err(NodeError::Unreachable("gone".into()))
+    }
+
+    #[test]
+    fn the_replica_that_goes_furthest_takes_over_and_never_one_of_another_shard() {
+        let cluster = cluster(2, 3);
+        let chosen = |seen: &[Seen], had: u64| most_advanced(&cluster, seen, Some(had));
+        let others = || [at(99), at(99), at(99)];
+        let with = |a, b| [vec![gone(), a, b], others().into()].concat();
+        assert_eq!(chosen(&with(at(5), at(7)), 7).unwrap(), 3);
+        assert_eq!(
+            chosen(&with(at(7), at(7)), 9).unwrap(),
+            2,
+            "the first of equals"
+        );
+        assert_eq!(chosen(&with(at(5), gone()), 9).unwrap(), 2);
+        assert!(chosen(&with(gone(), gone()), 9).is_err());
+        assert!(chosen(&with(at(0), at(0)), 9).is_err(), "without any data");
+        assert_eq!(
+            chosen(&with(at(0), at(0)), 0).unwrap(),
+            2,
+            "there never was any"
+        );
+        let unknown = most_advanced(&cluster, &with(at(0), at(0)), None);
+        assert!(unknown.is_ok(), "both had what the master had");
+        let mut cluster = cluster.clone();
+        for index in [1, 2] {
+            cluster.shards[0].nodes[index].has_synced = false;
+        }
+        let new = most_advanced(&cluster, &with(at(9), at(9)), Some(9));
+        assert!(new.is_err(), "nobody knows what they have");
+    }
+
+    #[test]
+    fn only_who_follows_the_master_can_be_compared_with_it() {
+        let mut cluster = cluster(1, 3);
+        cluster.version = 4;
+        cluster.shards[0].forks.add(4, 1);
+        let says = |standing, role, sequence| -> Seen { Ok(Probe::new(standing, role, sequence)) };
+        let chosen = |other: Seen| {
+            let good = says(Standing::At(4), Role::Slave, 5);
+            let seen = [gone(), other, good];
+            most_advanced(&cluster, &seen, Some(5)).unwrap()
+        };
+        assert_eq!(chosen(says(Standing::At(4), Role::Slave, 9)), 2);
+        assert_eq!(chosen(says(Standing::At(4), Role::Master, 9)), 3);
+        assert_eq!(chosen(says(Standing::At(3), Role::Slave, 9)), 3);
+        assert_eq!(chosen(says(Standing::Outside, Role::Master, 9)), 3);
+        assert_eq!(chosen(says(Standing::Gossip, Role::Master, 9)), 3);
+    }
+}

@@ -1,0 +1,201 @@
+//! Redis and Valkey nodes can replace a master on their own. The store then follows them, because undoing the
+//! change would lose the writes made since. It does so whatever the options say, and without a vote of the
+//! other members: the change has already happened.
+
+use std::collections::BTreeMap;
+
+use portolan_engine::{NodeId, Peer, Role, Standing};
+
+use super::{Decision, Situation, given_up};
+use crate::events::EventKind;
+use crate::model::{Cluster, Node};
+use crate::probed::ProbedShard;
+
+type Views = BTreeMap<NodeId, Vec<Peer>>;
+
+pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision: &mut Decision) {
+    let views = &situation.evidence(shard).views;
+    let Some(new) = follow(&mut decision.cluster, shard, views) else {
+        return;
+    };
+    let old = shard.shard.master();
+    let text = format!(
+        "{} has taken over shard {} from {}, as the nodes decided among themselves",
+        new.addr,
+        shard.index,
+        old.map_or("nobody", |old| old.addr.as_str())
+    );
+    decision.events.push((EventKind::Failover, text));
+    // An old master that answers has handed over, or has gone on with a history of its own.
+    let is_gone = shard.master().is_some_and(|(_, seen)| seen.is_err());
+    let had = old
+        .filter(|_| is_gone)
+        .and_then(|old| situation.health.reading(&old.id));
+    let lineage = shard
+        .node(&new.id)
+        .and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
+    if let Some((_, sequence)) = lineage.and_then(|lineage| lineage.parent.as_ref()) {
+        let had = had.map(|had| had.sequence);
+        let (_, lost) = given_up(situation.cluster.engine, shard.index, had, *sequence);
+        decision.events.extend(lost);
+    }
+}
+
+/// Gives a shard the master that its nodes have chosen, and returns that if it is another one. A master that was
+/// chosen here and has not taken over yet is not given up for the one that it replaces.
+fn follow<'a>(after: &mut Cluster, probed: ProbedShard<'a>, views: &Views) -> Option<&'a Node> {
+    let ProbedShard { index, shard, .. } = probed;
+    let master = master_by_nodes(probed, views)?;
+    if master.role == Role::Master {
+        after.shards[index].is_switching = false;
+        return None;
+    }
+    if shard.is_switching && shard.replaced.as_ref().is_none_or(|id| *id == master.id) {
+        return None;
+    }
+    after.promote(index, &master.id, None).ok()?;
+    after.shards[index].is_switching = false;
+    Some(master)
+}
+
+/// The master that the nodes of a shard have chosen: of those that report to be one, the one with the newest claim on
+/// its slots. A shard without slots has no claims; there the old master must have become a replica.
+fn master_by_nodes<'a>(shard: ProbedShard<'a>, views: &Views) -> Option<&'a Node> {
+    let slots = &shard.shard.slots;
+    let masters = shard.nodes().filter_map(|(node, seen)| {
+        let probe = seen.as_ref().ok()?;
+        (probe.standing == Standing::Gossip && probe.role == Role::Master).then_some(node)
+    });
+    let masters: Vec<&Node> = masters.collect();
+    let claims = masters.iter().filter_map(|node| {
+        let own = views
+            .get(&node.id)?
+            .iter()
+            .find(|peer| peer.id == node.id)?;
+        (!own.slots.common(slots).is_empty()).then_some((*node, own.epoch))
+    });
+    if let Some((node, _)) = claims.max_by_key(|(_, epoch)| *epoch) {
+        return Some(node);
+    }
+    let [only] = masters[..] else {
+        return None;
+    };
+    let old = shard.master().and_then(|(_, seen)| seen.as_ref().ok());
+    let stepped_back = old.is_some_and(|old| old.role == Role::Slave);
+    (only.role == Role::Master || slots.is_empty() && stepped_back).then_some(only)
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_engine::{NodeError, Probe, SlotSet};
+
+    use super::*;
+    use crate::model::samples::cluster;
+    use crate::probed::Seen;
+
+    /// The cluster afterwards, and whether its first shard has another master; none if nothing changes.
+    fn followed(cluster: &Cluster, seen: &[Seen], views: &Views) -> Option<(Cluster, bool)> {
+        let mut after = cluster.clone();
+        let is_news = follow(&mut after, cluster.probed(seen).next()?, views).is_some();
+        (after != *cluster).then_some((after, is_news))
+    }
+
+    fn says(role: Role) -> Seen {
+        Ok(Probe::new(Standing::Gossip, role, 1))
+    }
+
+    fn gone() -> Seen {
+        Err(NodeError::Unreachable("gone".into()))
+    }
+
+    /// The claims of the nodes of the first shard, by their place in it: an epoch, and all slots of the
+    /// shard.
+    fn claims<const N: usize>(cluster: &Cluster, epochs: [(usize, u64); N]) -> Views {
+        let shard = &cluster.shards[0];
+        let claim = |(place, epoch): (usize, u64)| {
+            let own = Peer {
+                id: shard.nodes[place].id.clone(),
+                addr: None,
+                is_failing: false,
+                is_barred: false,
+                slots: shard.slots.clone(),
+                epoch,
+            };
+            (own.id.clone(), vec![own])
+        };
+        epochs.map(claim).into()
+    }
+
+    #[test]
+    fn a_replica_that_took_over_by_itself_is_the_master() {
+        let cluster = cluster(1, 2);
+        let by_new = claims(&cluster, [(1, 2)]);
+        for old in [says(Role::Slave), gone()] {
+            let seen = [old, says(Role::Master)];
+            let (after, is_news) = followed(&cluster, &seen, &by_new).unwrap();
+            assert_eq!(after.shards[0].master().unwrap().addr.port(), 2);
+            assert_eq!((after.version, is_news), (2, true));
+            assert!(
+                followed(&after, &seen, &by_new).is_none(),
+                "and that is all"
+            );
+            after.check().unwrap();
+        }
+        let usual = [says(Role::Master), says(Role::Slave)];
+        assert!(followed(&cluster, &usual, &Views::new()).is_none());
+        let reset = [gone(), says(Role::Master)];
+        assert!(
+            followed(&cluster, &reset, &Views::new()).is_none(),
+            "it was reset, and serves nothing"
+        );
+    }
+
+    #[test]
+    fn of_two_masters_the_one_with_the_newer_claim_counts() {
+        let cluster = cluster(1, 2);
+        let both = [says(Role::Master), says(Role::Master)];
+        let newer = claims(&cluster, [(0, 1), (1, 2)]);
+        let (after, _) = followed(&cluster, &both, &newer).unwrap();
+        assert_eq!(after.shards[0].master().unwrap().addr.port(), 2);
+        assert!(
+            followed(&after, &both, &newer).is_none(),
+            "the old one has not heard of it yet"
+        );
+    }
+
+    #[test]
+    fn a_shard_without_slots_changes_its_master_when_the_old_one_has_stepped_back() {
+        let mut cluster = cluster(1, 2);
+        cluster.shards[0].slots = SlotSet::default();
+        let none = Views::new();
+        let new = |old: Seen| followed(&cluster, &[old, says(Role::Master)], &none);
+        assert!(new(says(Role::Slave)).is_some());
+        assert!(new(says(Role::Master)).is_none());
+        assert!(new(gone()).is_none());
+    }
+
+    #[test]
+    fn who_was_appointed_here_is_waited_for_unless_the_nodes_have_chosen_a_third() {
+        let mut cluster = cluster(1, 3);
+        let replica = cluster.shards[0].nodes[1].id.clone();
+        cluster.promote(0, &replica, Some(1)).unwrap();
+        let not_yet = [says(Role::Master), says(Role::Slave), says(Role::Slave)];
+        let by_old = claims(&cluster, [(0, 1)]);
+        assert!(followed(&cluster, &not_yet, &by_old).is_none());
+        let third = [gone(), says(Role::Slave), says(Role::Master)];
+        let (after, _) = followed(&cluster, &third, &claims(&cluster, [(2, 4)])).unwrap();
+        assert_eq!(after.shards[0].master().unwrap().addr.port(), 3);
+
+        let there = [says(Role::Slave), says(Role::Master), says(Role::Slave)];
+        let (after, is_news) = followed(&cluster, &there, &Views::new()).unwrap();
+        assert!(!after.shards[0].is_switching && !is_news);
+        assert_eq!(
+            after.version, cluster.version,
+            "the nodes need not hear of it"
+        );
+        assert!(
+            followed(&after, &not_yet, &by_old).is_some(),
+            "from now on they decide"
+        );
+    }
+}

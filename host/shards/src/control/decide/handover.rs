@@ -1,0 +1,74 @@
+//! Ends handovers. The request that has begun one ends it, too; this is for one whose member or client is gone, and
+//! for those that the leader has begun.
+
+use std::time::Duration;
+
+use portolan_engine::{Probe, Standing};
+
+use super::{Decision, Situation};
+use crate::events::{EventKind, NewEvent};
+use crate::model::Cluster;
+use crate::probed::ProbedShard;
+
+/// The leader waits this much longer than the request, which can tell its client what happened.
+const GRACE: Duration = Duration::from_secs(1);
+
+pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision: &mut Decision) {
+    let (Some(handover), Some((master, seen))) = (&shard.shard.handover, shard.master()) else {
+        return;
+    };
+    decision.is_urgent = true;
+    let fenced = seen
+        .as_ref()
+        .ok()
+        .filter(|it| situation.health.is_trusted(&master.id, it));
+    let successor = shard
+        .node(&handover.to)
+        .and_then(|(_, seen)| seen.as_ref().ok());
+    if let Some((fenced, successor)) = fenced.zip(successor)
+        && let Some(event) =
+            complete_handover(&mut decision.cluster, shard.index, fenced, successor)
+    {
+        decision.events.push(event);
+        return;
+    }
+    let age = situation
+        .health
+        .handover_age(shard.shard.id, handover.version);
+    if age > Duration::from_millis(handover.timeout_ms) + GRACE {
+        decision.cluster.abort_handover(shard.index);
+        let text = format!(
+            "{} gets the slots of shard {} back: its replica did not catch up within {} ms",
+            master.addr, shard.index, handover.timeout_ms
+        );
+        decision.events.push((EventKind::FailoverRefused, text));
+    }
+}
+
+/// Makes the successor of a handover the master, if the old master is fenced and the successor has all of its writes.
+/// Returns the event.
+pub(crate) fn complete_handover(
+    cluster: &mut Cluster,
+    index: usize,
+    master: &Probe,
+    successor: &Probe,
+) -> Option<NewEvent> {
+    let shard = &cluster.shards[index];
+    let handover = shard.handover.clone()?;
+    let is_fenced = matches!(master.standing, Standing::At(at) if (handover.version..=cluster.version).contains(&at));
+    let has_all = shard.is_followed_by(successor) && successor.sequence >= master.sequence;
+    let new = shard.nodes.iter().find(|node| node.id == handover.to)?;
+    if !is_fenced || !has_all || new.needs_resync {
+        return None;
+    }
+    let text = format!(
+        "{} takes over shard {index} from {}, {}",
+        new.addr,
+        shard.master()?.addr,
+        handover.reason
+    );
+    cluster
+        .promote(index, &handover.to, Some(successor.sequence))
+        .ok()?;
+    Some((EventKind::Failover, text))
+}

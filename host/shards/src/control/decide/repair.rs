@@ -1,0 +1,236 @@
+//! What each node needs in order to agree with the stored cluster.
+
+use std::time::Duration;
+
+use portolan_engine::{NodeError, Probe, Role, Standing};
+
+use super::data::was_replaced;
+use super::{Decision, Situation};
+use crate::events::EventKind;
+use crate::model::{Cluster, Node};
+use crate::probed::{ProbedShard, Seen};
+
+/// How many probes in a row a master must have been well before a replica gives up its own data for a copy.
+const STABLE: u32 = 3;
+/// A replica that is further behind catches up first, because it has to overtake its master to get a full copy.
+const NEAR: u64 = 1_000_000;
+/// The pause between two attempts to resynchronise a node.
+const RESYNC_AGAIN: Duration = Duration::from_secs(20);
+
+/// What is done at a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::control) enum Repair {
+    /// Give it the topology; it has this standing.
+    Push(Standing),
+    /// Compare the content of its topology.
+    Compare(Standing),
+    /// Keep it from its master.
+    Hold,
+    /// Let it follow its master again.
+    Release,
+    /// Replace its data with a full copy.
+    Resync,
+}
+
+/// What a node's topology needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Need {
+    /// The node is behind: push the topology.
+    Push,
+    /// The version is right: compare the content.
+    Compare,
+    /// The node is ahead, because it got a topology from outside Portolan: report that.
+    Explain,
+    Nothing,
+}
+
+/// Whether replicas may copy a master.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Source {
+    /// It has the shard's data.
+    Sound,
+    /// It may have less than its replicas, now or when it returns.
+    Suspect,
+    /// It does not answer here, and a majority does not miss it.
+    Elsewhere,
+    Unknown,
+}
+
+pub(super) fn decide(situation: &Situation<'_>, decision: &mut Decision) {
+    let Situation {
+        observation,
+        health,
+        ..
+    } = situation;
+    if !situation.differing.is_empty() && decision.cluster.version == situation.cluster.version {
+        // Nodes ignore a version that they already have. Forcing it could undo a failover: by the time it arrives,
+        // the node may have a newer version and writes of its own.
+        decision.cluster.say_again();
+        let text = format!(
+            "{} with other content; the same topology follows as version {}",
+            situation.differing.join(", "),
+            decision.cluster.version
+        );
+        decision.events.push((EventKind::TopologyPushed, text));
+    }
+    let cluster = &decision.cluster;
+    let is_current = observation.is_settled || cluster.version != situation.cluster.version;
+    let (mut repairs, mut notices) = (vec![], vec![]);
+    for shard in cluster.probed(&observation.seen) {
+        let source = source(situation, shard, decision);
+        for (node, seen) in shard.nodes() {
+            let probe = seen.as_ref().ok();
+            let is_held =
+                probe.is_some_and(|it| it.is_held) || observation.holds.held.contains(&node.id);
+            let is_exposed = match seen {
+                Ok(probe) => probe.role == Role::Slave && !probe.is_linked && !probe.is_held,
+                Err(error) => *error == NodeError::Loading && !is_held,
+            };
+            let has_data = node.role == Role::Slave && node.has_synced;
+            if source == Source::Suspect && has_data && is_exposed {
+                repairs.push((node.clone(), Repair::Hold));
+                continue;
+            }
+            let is_unchecked = node.role == Role::Master && source == Source::Suspect;
+            let Some(probe) = probe.filter(|_| is_current && !is_unchecked) else {
+                continue;
+            };
+            let was_told = health.was_told(&node.id, cluster.version);
+            let may_follow = matches!(source, Source::Sound | Source::Elsewhere) || probe.is_linked;
+            let repair = match need(
+                cluster,
+                node,
+                seen,
+                situation.compares && !is_held,
+                was_told,
+            ) {
+                Need::Push => Repair::Push(probe.standing),
+                Need::Compare => Repair::Compare(probe.standing),
+                Need::Explain => {
+                    notices.push((EventKind::Conflict, ahead(cluster, node)));
+                    continue;
+                }
+                Need::Nothing if is_held && may_follow => Repair::Release,
+                Need::Nothing if is_due_for_resync(situation, shard, node, probe) => Repair::Resync,
+                Need::Nothing => continue,
+            };
+            repairs.push((node.clone(), repair));
+        }
+    }
+    decision.repairs = repairs;
+    decision.notices.extend(notices);
+}
+
+fn source(situation: &Situation<'_>, shard: ProbedShard<'_>, decision: &Decision) -> Source {
+    let evidence = situation.evidence(shard);
+    let Some((master, seen)) = shard.master().filter(|_| !evidence.is_outdated) else {
+        return Source::Unknown;
+    };
+    let is_trusted = |probe: &Probe| {
+        let mut trusted = decision.trusted.iter();
+        situation.health.is_trusted(&master.id, probe) || trusted.any(|(id, _)| *id == master.id)
+    };
+    match (seen, evidence.votes) {
+        (Ok(probe), _) if !is_trusted(probe) => Source::Suspect,
+        (Ok(probe), _) if probe.role == Role::Master => Source::Sound,
+        (Err(NodeError::Loading | NodeError::Stranger(_)), _) => Source::Suspect,
+        (Err(_), Some(votes)) if votes.is_majority() => Source::Suspect,
+        (Err(_), _) if evidence.has_ended => Source::Suspect,
+        (Err(_), Some(_)) => Source::Elsewhere,
+        _ => Source::Unknown,
+    }
+}
+
+/// Whether a replica with writes of its own can give them up. After a loss they may be the last copy, so they stay
+/// until an operator has accepted it.
+fn is_due_for_resync(
+    situation: &Situation<'_>,
+    shard: ProbedShard<'_>,
+    node: &Node,
+    probe: &Probe,
+) -> bool {
+    let Some((master, Ok(theirs))) = shard.master() else {
+        return false;
+    };
+    let health = situation.health;
+    let is_safe = health.stability(&master.id) >= STABLE
+        && shard.shard.loss.is_none()
+        && shard.shard.handover.is_none();
+    let is_near = probe.is_linked && theirs.sequence.saturating_sub(probe.sequence) < NEAR;
+    let is_time = health
+        .resync(&node.id)
+        .is_none_or(|(ago, _)| ago >= RESYNC_AGAIN);
+    node.needs_resync && is_safe && is_near && is_time && !was_replaced(node, probe)
+}
+
+fn ahead(cluster: &Cluster, node: &Node) -> String {
+    format!(
+        "{} is at version {}, ahead of the version {} here: its topology came from elsewhere; adopt that with \
+         POST …/sync?adopt=true, or overwrite it with POST …/sync?force=true",
+        node.addr,
+        node.version_ahead.unwrap_or_default(),
+        cluster.version
+    )
+}
+
+fn need(cluster: &Cluster, node: &Node, seen: &Seen, compare: bool, was_told: bool) -> Need {
+    let Ok(probe) = seen else {
+        return Need::Nothing;
+    };
+    // The probe says that the node is not what it should be, or is just changing.
+    let is_odd = probe.id.as_ref() != Some(&node.id) || probe.role != node.role;
+    match probe.standing {
+        Standing::Outside => Need::Push,
+        Standing::At(version) if version < cluster.version => Need::Push,
+        Standing::At(version) if version > cluster.version => Need::Explain,
+        Standing::At(_) if compare || is_odd => Need::Compare,
+        // A node that misses a master may look for it at an old address.
+        Standing::Gossip
+            if compare || is_odd || !was_told || probe.is_cluster_down && !probe.is_held =>
+        {
+            Need::Push
+        }
+        Standing::At(_) | Standing::Gossip => Need::Nothing,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::samples::cluster;
+
+    #[test]
+    fn who_is_behind_is_pushed_and_who_is_ahead_is_not() {
+        let mut cluster = cluster(1, 1);
+        cluster.version = 7;
+        let node = cluster.shards[0].nodes[0].clone();
+        let probe = |standing, role| {
+            Ok(Probe {
+                id: Some(node.id.clone()),
+                ..Probe::new(standing, role, 0)
+            })
+        };
+        let need_of = |seen: &Seen| need(&cluster, &node, seen, false, true);
+        let at = |version, role| probe(Standing::At(version), role);
+        assert_eq!(need_of(&probe(Standing::Outside, Role::Master)), Need::Push);
+        assert_eq!(need_of(&at(6, Role::Master)), Need::Push);
+        assert_eq!(need_of(&at(8, Role::Master)), Need::Explain);
+        assert_eq!(need_of(&at(7, Role::Master)), Need::Nothing);
+        assert_eq!(need_of(&at(7, Role::Slave)), Need::Compare);
+        assert_eq!(need_of(&Err(NodeError::Loading)), Need::Nothing);
+        assert_eq!(
+            need(&cluster, &node, &at(7, Role::Master), true, true),
+            Need::Compare
+        );
+
+        let gossip = probe(Standing::Gossip, Role::Master);
+        assert_eq!(need_of(&gossip), Need::Nothing);
+        assert_eq!(
+            need(&cluster, &node, &gossip, false, false),
+            Need::Push,
+            "it was not told this version"
+        );
+        assert_eq!(need(&cluster, &node, &gossip, true, true), Need::Push);
+        assert_eq!(need_of(&probe(Standing::Gossip, Role::Slave)), Need::Push);
+    }
+}

@@ -1,0 +1,299 @@
+//! Checks a master that was restarted. It keeps its id and its slots, and may have less data: nothing, an old
+//! snapshot, or a log without its end. Its replicas would copy that, so they are held until it is checked.
+//!
+//! A master whose history went back has failed, and the replica with the most data replaces it at once. No vote is
+//! needed: the evidence is what the nodes have said, not their silence.
+
+use portolan_engine::{Comparison, Lineage, NodeError, Probe};
+
+use super::failover::SWITCHED_OFF;
+use super::{Decision, Situation, given_up, is_barred};
+use crate::control::health::Reading;
+use crate::events::{EventKind, writes_lost};
+use crate::model::{Loss, Node};
+use crate::probed::ProbedShard;
+
+/// A replica with writes that its restarted master lacks.
+struct Witness<'a> {
+    node: &'a Node,
+    probe: &'a Probe,
+    /// How many, at least, and their unit.
+    missing: (u64, &'static str),
+    /// The sequence number up to which both have the same history; 0 if that is not known.
+    shared: u64,
+}
+
+pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision: &mut Decision) {
+    let is_accepted = shard
+        .shard
+        .loss
+        .as_ref()
+        .is_some_and(|loss| loss.is_accepted);
+    let Some((master, Ok(probe))) = shard.master() else {
+        return;
+    };
+    if is_accepted {
+        decision.cluster.shards[shard.index].loss = None;
+    }
+    if situation.health.is_trusted(&master.id, probe) {
+        return;
+    }
+    let known = situation.health.reading(&master.id);
+    let lost = known.and_then(|known| lost_since(known, probe));
+    let witness = |replica| witness(situation, shard, (probe, known), replica);
+    let (late, in_time): (Vec<_>, Vec<_>) = shard
+        .copies()
+        .filter_map(witness)
+        .partition(|it| it.probe.is_linked);
+    if !is_accepted && known.is_some() && awaits_replica(situation, shard) {
+        decision.is_urgent = true;
+        return;
+    }
+    if !is_accepted && !in_time.is_empty() {
+        return replace(situation, shard, (master, probe), &in_time, decision);
+    }
+    decision.trusted.push((master.id.clone(), probe.into()));
+    let most = late.iter().map(|it| it.missing).chain(lost).max();
+    let diverged = late.iter().chain(&in_time).map(|it| it.node);
+    let silent = shard
+        .replicas()
+        .filter(|(node, seen)| most.is_some() && node.has_synced && seen.is_err());
+    let silent: Vec<&Node> = silent.map(|(node, _)| node).collect();
+    if probe.lineage.is_none() {
+        // Such a replica may go on from its own sequence number, with other contents than its master.
+        for node in diverged.chain(silent.iter().copied()) {
+            decision.cluster.change_node(&node.id, |node| {
+                (node.needs_resync, node.strayed_at) = (true, 0)
+            });
+        }
+    }
+    let Some((count, unit)) = most.filter(|_| !is_accepted) else {
+        return;
+    };
+    let rest = match (late.first(), silent.first()) {
+        (Some(it), _) => format!(
+            "{} still has them, but has gone on with the master's new writes",
+            it.node.addr
+        ),
+        (_, Some(node)) => format!(
+            "copy the data of {} before you start it: it may have them",
+            node.addr
+        ),
+        _ => "no replica has them".to_owned(),
+    };
+    let keys = known
+        .and_then(|it| it.lineage.as_ref())
+        .zip(probe.lineage.as_ref());
+    let keys = keys.map(|(was, is)| format!(" ({} keys, before {})", is.keys, was.keys));
+    let reason = format!(
+        "its master {} came back with less data{}; {rest}",
+        master.addr,
+        keys.unwrap_or_default()
+    );
+    record(
+        situation,
+        shard.index,
+        Loss::new(count, unit, reason),
+        decision,
+    );
+}
+
+/// Reports a loss that no failover can undo. It is trouble until an operator accepts it.
+pub(super) fn record(situation: &Situation<'_>, index: usize, loss: Loss, decision: &mut Decision) {
+    decision
+        .events
+        .push(writes_lost(index, &loss.amount(), &loss.reason));
+    if situation.is_upgraded {
+        decision.cluster.shards[index].loss = Some(loss);
+    }
+}
+
+/// Whether a replica that may have the data is about to answer.
+fn awaits_replica(situation: &Situation<'_>, shard: ProbedShard<'_>) -> bool {
+    shard.replicas().any(|(node, seen)| match seen {
+        _ if !node.has_synced || node.needs_resync => false,
+        Err(NodeError::Loading) => true,
+        Err(error) => error.is_absence() && !situation.health.is_down(&node.id),
+        Ok(_) => false,
+    })
+}
+
+fn replace(
+    situation: &Situation<'_>,
+    shard: ProbedShard<'_>,
+    (master, probe): (&Node, &Probe),
+    witnesses: &[Witness<'_>],
+    decision: &mut Decision,
+) {
+    let Situation {
+        cluster, options, ..
+    } = situation;
+    let (index, views) = (shard.index, &situation.evidence(shard).views);
+    let is_fit = |it: &Witness<'_>| !is_barred(it.node, it.probe, views);
+    let Some(best) = witnesses
+        .iter()
+        .rev()
+        .max_by_key(|it| (is_fit(it), it.probe.sequence))
+    else {
+        return;
+    };
+    let (count, unit) = best.missing;
+    let what = format!(
+        "came back without at least {count} {unit} that {} has",
+        best.node.addr
+    );
+    let lead = probe.sequence.saturating_sub(best.probe.sequence);
+    let refusal = if !options.automatic_failover {
+        Some(SWITCHED_OFF)
+    } else if !is_fit(best) {
+        Some("that replica has the priority 0 or `cluster-replica-no-failover`")
+    } else if options
+        .failover_max_lag
+        .of(cluster.engine)
+        .is_some_and(|most| lead > most)
+    {
+        Some("it has taken more writes since than failover_max_lag allows to give up")
+    } else {
+        None
+    };
+    if let Some(refusal) = refusal {
+        let text = format!(
+            "{}, the master of shard {index}, {what}, and is not replaced: {refusal}",
+            master.addr
+        );
+        if situation.is_upgraded
+            && shard
+                .shard
+                .loss
+                .as_ref()
+                .is_none_or(|it| it.kept_by.is_none())
+        {
+            decision.cluster.shards[index].loss = Some(Loss {
+                kept_by: Some(best.node.addr.clone()),
+                ..Loss::new(
+                    count,
+                    unit,
+                    format!("its master {} came back with less data", master.addr),
+                )
+            });
+        }
+        decision.notices.push((EventKind::FailoverRefused, text));
+        return;
+    }
+    let known = situation.health.reading(&master.id).map(|it| it.sequence);
+    let had = known.max(witnesses.iter().map(|it| it.probe.sequence).max());
+    let (given_up, lost) = given_up(cluster.engine, index, had, best.probe.sequence);
+    let text = format!(
+        "{} takes over shard {index} from {}, which came back with less data{given_up}",
+        best.node.addr, master.addr
+    );
+    decision.promote(index, best.node, best.probe.sequence, text);
+    decision.events.extend(lost);
+    match &probe.lineage {
+        // What it has taken since its start is counted when it learns whom to follow.
+        None => decision
+            .cluster
+            .doubt_history(&master.id, best.shared, situation.is_upgraded),
+        Some(lineage) if !lineage.is_logged && lineage.unsaved > 0 => {
+            let cause = format!(
+                "{} took them after it came back with less data",
+                master.addr
+            );
+            let amount = format!("at least {} writes", lineage.unsaved);
+            decision.events.push(writes_lost(index, &amount, &cause));
+        }
+        Some(_) => {}
+    }
+}
+
+/// Up to which sequence number a restarted Redis or Valkey master has the history `id`. None if it has read an
+/// append-only file, which does not say.
+fn retained(master: &Lineage, id: &str) -> Option<u64> {
+    let parent = master.parent.as_ref().filter(|(parent, _)| parent == id);
+    (!master.is_logged).then(|| parent.map_or(0, |(_, sequence)| *sequence))
+}
+
+/// How much a master has lost since its last reading, at least, and the unit.
+fn lost_since(known: &Reading, now: &Probe) -> Option<(u64, &'static str)> {
+    let lost = match (&known.lineage, &now.lineage) {
+        (_, None) => (known.sequence.saturating_sub(now.sequence), "writes"),
+        (None, Some(_)) => return None,
+        (Some(was), Some(is)) => {
+            let keys = (was.keys.saturating_sub(is.keys), "keys");
+            match retained(is, &was.id) {
+                // Keys expire and are deleted, so only a gross difference is a loss.
+                None if is.keys * 2 < was.keys => keys,
+                None => return None,
+                Some(retained) if retained > 0 && retained >= known.sequence => return None,
+                // Pings move the offset, too. A snapshot that was saved on the way down has all writes.
+                Some(_) if keys.0 > 0 && (is.keys * 2 < was.keys || was.unsaved > 0) => keys,
+                Some(retained) if was.unsaved > 0 && was.keys > 0 => {
+                    (known.sequence.saturating_sub(retained), "bytes")
+                }
+                Some(_) => return None,
+            }
+        }
+    };
+    Some(lost).filter(|(count, _)| *count > 0)
+}
+
+fn witness<'a>(
+    situation: &Situation<'_>,
+    shard: ProbedShard<'_>,
+    (master, known): (&Probe, Option<&Reading>),
+    (node, probe): (&'a Node, &'a Probe),
+) -> Option<Witness<'a>> {
+    let (missing, shared) = match (&master.lineage, &probe.lineage) {
+        (Some(ours), Some(theirs)) => {
+            let missing = more_by_lineage((ours, known), (theirs, probe.sequence));
+            (missing.filter(|_| !probe.is_linked)?, 0)
+        }
+        _ => {
+            // Until a replica has caught up after a failover, it may have writes of the master before.
+            let is_current = node.synced_at >= shard.shard.forks.newest();
+            if !is_current && known.is_some_and(|known| known.sequence <= master.sequence) {
+                return None;
+            }
+            let ahead = probe.sequence.saturating_sub(master.sequence);
+            let ahead = if probe.is_linked { 0 } else { ahead };
+            match situation.evidence(shard).comparisons.get(&node.id) {
+                Some(Comparison::Contained) => return None,
+                Some(Comparison::Diverged { shared, missing }) => {
+                    ((ahead.max(*missing), "writes"), *shared)
+                }
+                None => ((ahead, "writes"), 0),
+            }
+        }
+    };
+    (missing.0 > 0).then_some(Witness {
+        node,
+        probe,
+        missing,
+        shared,
+    })
+}
+
+/// How much a Redis or Valkey replica has that its restarted master lacks, and the unit.
+fn more_by_lineage(
+    (master, known): (&Lineage, Option<&Reading>),
+    (replica, sequence): (&Lineage, u64),
+) -> Option<(u64, &'static str)> {
+    let keys =
+        Some((replica.keys.saturating_sub(master.keys), "keys")).filter(|(more, _)| *more > 0);
+    if replica.id == master.id {
+        return None;
+    }
+    let Some((had, was)) = known.and_then(|it| Some((it.sequence, it.lineage.as_ref()?))) else {
+        return keys.filter(|_| master.keys == 0);
+    };
+    // A replica that has been away for long has other keys, and they are not newer.
+    let is_current = sequence >= had || master.keys * 2 < was.keys;
+    let by_either = retained(master, &replica.id).max(retained(master, &was.id));
+    match by_either {
+        None => keys.filter(|_| is_current),
+        Some(0) if replica.keys == 0 && master.keys == 0 => None,
+        Some(retained) if sequence > retained => keys.or(Some((sequence - retained, "bytes"))),
+        Some(0) => keys,
+        Some(_) => None,
+    }
+}

@@ -1,0 +1,119 @@
+//! Sees to it that migrated keys have more than one copy. The source deletes its own when the slots get their new
+//! owner, so from then on only the target's replicas can replace the target.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_engine::{NodeId, Role};
+use tokio::time::{Instant, sleep};
+
+use super::Migrator;
+use super::next::Next;
+use crate::migration::Job;
+use crate::model::{Cluster, Node, Shard};
+
+/// How long the target's replicas may take to get the last keys.
+const CATCH_UP: Duration = Duration::from_secs(1);
+const LOOK_AGAIN: Duration = Duration::from_millis(10);
+
+impl Migrator<'_> {
+    /// Why a migration must not start towards a shard yet.
+    pub(super) async fn lacks_replica(
+        &self,
+        cluster: &Cluster,
+        job: &Job,
+        to: usize,
+    ) -> Option<String> {
+        let replicas = replicas(&cluster.shards[to]);
+        if job.force || replicas.is_empty() {
+            return None;
+        }
+        let probes = join_all(replicas.iter().map(|node| self.nodes.probe(cluster, node))).await;
+        let mut seen = replicas.iter().zip(probes);
+        let follows =
+            seen.any(|(node, seen)| !node.needs_resync && seen.is_ok_and(|it| it.is_linked));
+        (!follows).then(|| {
+            format!(
+                "no replica of shard {to} follows its master, so the keys would have one copy: it waits for one; \
+                 to go on without, cancel it and migrate with \"force\": true"
+            )
+        })
+    }
+
+    /// Before slots get their new owner, finds out which of its replicas have their keys. A replica that has not
+    /// cannot become the master until it has caught up.
+    pub(super) async fn count_copies(
+        &self,
+        cluster: &Cluster,
+        job: &Job,
+        next: Next,
+    ) -> (Next, Vec<(NodeId, bool)>) {
+        let shard = match &next {
+            Next::Move { to, .. } if !job.slot_only => &cluster.shards[*to],
+            _ => return (next, vec![]),
+        };
+        let (Some(master), replicas) = (shard.master(), replicas(shard)) else {
+            return (next, vec![]);
+        };
+        // Nodes that gossip have moved the slots already.
+        let source_has_keys = !cluster.engine.hands_over();
+        if source_has_keys
+            && shard
+                .loss
+                .as_ref()
+                .is_some_and(|loss| loss.kept_by.is_some())
+        {
+            let reason = format!(
+                "its target {} has lost data, and the source keeps the keys",
+                master.addr
+            );
+            return (Next::Wait(reason), vec![]);
+        }
+        if replicas.is_empty() {
+            return (next, vec![]);
+        }
+        let goal = match self.nodes.probe(cluster, master).await {
+            Ok(probe) => probe.sequence,
+            // The rounds have marked the replicas that did not follow it to the end.
+            Err(error) if source_has_keys && !replicas.iter().any(|node| node.has_synced) => {
+                let reason = format!(
+                    "its target {} {error}, and no replica has the keys: the source keeps them",
+                    master.addr
+                );
+                return (Next::Wait(reason), vec![]);
+            }
+            Err(_) => return (next, vec![]),
+        };
+        let reached = replicas
+            .iter()
+            .map(|node| self.reaches(cluster, shard, node, goal));
+        let reached = join_all(reached).await;
+        let ids = replicas.iter().map(|node| node.id.clone());
+        (next, ids.zip(reached).collect())
+    }
+
+    async fn reaches(&self, cluster: &Cluster, shard: &Shard, node: &Node, goal: u64) -> bool {
+        let deadline = Instant::now() + CATCH_UP;
+        while let Ok(probe) = self.nodes.probe(cluster, node).await {
+            if node.needs_resync || !shard.is_followed_by(&probe) {
+                break;
+            }
+            if probe.sequence >= goal && (probe.is_linked || node.has_synced) {
+                return true;
+            }
+            if !probe.is_linked || Instant::now() > deadline {
+                break;
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+        false
+    }
+}
+
+fn replicas(shard: &Shard) -> Vec<&Node> {
+    shard
+        .nodes
+        .iter()
+        .filter(|node| node.role == Role::Slave)
+        .collect()
+}

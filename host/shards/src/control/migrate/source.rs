@@ -1,0 +1,150 @@
+//! Keeps a Kvrocks source from taking writes to slots whose keys have left.
+//!
+//! Only its process knows that they have. So for the time of a migration the source does not persist its topology: if
+//! it restarts, it serves nothing. Neither it nor a replica that replaces it gets a topology until the target has said
+//! whether the slots have arrived (`Desired::sent_by`).
+
+use std::time::Duration;
+
+use portolan_consensus::documents::Stored;
+use portolan_engine::{Arrival, NodeError, Standing, Transfer};
+use tokio::time::Instant;
+
+use super::Migrator;
+use super::next::Next;
+use crate::error::ShardsError;
+use crate::events::{EventKind, NewEvent};
+use crate::migration::{Job, Migrations};
+use crate::model::{Cluster, Node};
+
+/// How long a source may be kept without a topology for a target that does not answer.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+impl Migrator<'_> {
+    /// What a migration must wait for before its attempt can count as failed, and the source gets its slots back.
+    pub(super) async fn unsettled(
+        &self,
+        cluster: &Cluster,
+        job: &Job,
+        transfer: &Transfer,
+    ) -> Option<String> {
+        let engine = self.nodes.engines.of(cluster.engine);
+        let target = &transfer.target.addr;
+        let reason = match engine.arrival(transfer).await {
+            Ok(Arrival::Open) => {
+                // A source that was replaced may still be sending. The next look shows whether this has worked.
+                let _ = engine.abort_import(transfer).await;
+                format!("its target {target} is still importing")
+            }
+            // A process that has ended serves nothing, and will not remember an import.
+            Err(error)
+                if self.is_withheld(cluster, job).await && !engine.has_ended(target).await =>
+            {
+                format!("its source was restarted or replaced, and its target {target} {error}")
+            }
+            Ok(Arrival::Served) => format!("its target {target} has just got the slots"),
+            _ => return None,
+        };
+        let mut unanswered = self.unanswered.lock();
+        let key = (job.id, job.started_at_ms);
+        let since = unanswered
+            .filter(|(of, _)| *of == key)
+            .map_or_else(Instant::now, |(_, since)| since);
+        *unanswered = Some((key, since));
+        (since.elapsed() < PATIENCE).then_some(reason)
+    }
+
+    /// Whether the master that owns the slots of a migration is not the process that was sending them, and has no
+    /// topology in which it owns them.
+    async fn is_withheld(&self, cluster: &Cluster, job: &Job) -> bool {
+        let Some(source) = source(cluster, job) else {
+            return false;
+        };
+        if job
+            .source
+            .as_ref()
+            .is_some_and(|sender| *sender != source.id)
+        {
+            return true;
+        }
+        match self.nodes.probe(cluster, source).await {
+            Ok(probe) => probe.standing == Standing::Outside,
+            Err(_) => source.is_volatile,
+        }
+    }
+
+    /// The event for slots that have arrived while their source may have taken writes to them: it could not be kept
+    /// from persisting its topology, or it has missed the target's last answer.
+    pub(super) async fn was_forgotten(
+        &self,
+        cluster: &Cluster,
+        job: &Job,
+        next: &Next,
+    ) -> Option<NewEvent> {
+        if !matches!(next, Next::Move { .. }) || job.slot_only || cluster.engine.hands_over() {
+            return None;
+        }
+        let target = cluster.shards[cluster.index_of(job.target)?].master()?;
+        let transfer = self
+            .nodes
+            .transfer(job, job.slots, source(cluster, job)?, target)
+            .ok()?;
+        let was_sent = self.nodes.engines.of(cluster.engine).was_sent(&transfer);
+        if self.nodes.in_time(cluster, was_sent).await == Ok(true)
+            || self.is_withheld(cluster, job).await
+        {
+            return None;
+        }
+        let text = format!(
+            "{} does not confirm that it has sent the slots {}: writes to them that it has accepted since their \
+             keys left are missing at {}",
+            transfer.source.addr, job.slots, target.addr
+        );
+        Some((EventKind::Conflict, text))
+    }
+
+    /// Lets former sources persist their topology again, once they have the current one. Returns whether the cluster
+    /// has changed.
+    pub(super) async fn restore_persistence(
+        &self,
+        stored: &Stored<Cluster>,
+        queue: &Migrations,
+    ) -> Result<bool, ShardsError> {
+        let cluster = &stored.document;
+        let under_way = || queue.jobs.iter().filter(|job| job.state.is_under_way());
+        let volatile = cluster
+            .nodes()
+            .map(|(_, node)| node)
+            .filter(|node| node.is_volatile);
+        let volatile: Vec<&Node> = volatile.collect();
+        *self.restored_at.lock() = volatile.is_empty().then_some(stored.modified);
+        let mut after = None;
+        for node in volatile {
+            let is_sending = under_way().any(|job| job.source.as_ref() == Some(&node.id));
+            if !is_sending && self.restore(cluster, node).await == Ok(true) {
+                let after = after.get_or_insert_with(|| cluster.clone());
+                after.change_node(&node.id, |node| node.is_volatile = false);
+            }
+        }
+        match after {
+            Some(after) => self
+                .store
+                .amend(self.place, stored, after, &[])
+                .await
+                .map(|_| true),
+            None => Ok(false),
+        }
+    }
+
+    async fn restore(&self, cluster: &Cluster, node: &Node) -> Result<bool, NodeError> {
+        if self.nodes.probe(cluster, node).await?.standing != Standing::At(cluster.version) {
+            return Ok(false);
+        }
+        let (engine, access) = self.nodes.reach(cluster, node)?;
+        engine.persist_topology(&access, true).await.map(|()| true)
+    }
+}
+
+fn source<'a>(cluster: &'a Cluster, job: &Job) -> Option<&'a Node> {
+    cluster.shards[job.ends(cluster)?.0].master()
+}

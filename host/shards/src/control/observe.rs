@@ -1,0 +1,192 @@
+//! Gathers what a round decides on. Beyond the probes, nodes and voters are asked only about shards that are in doubt,
+//! and about all of those at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_engine::{Comparison, NodeId, Peer, Probe, Role, Standing};
+use tokio::time::timeout;
+
+use super::health::Health;
+use super::sentries::Holds;
+use super::votes::Ballots;
+use crate::group::Votes;
+use crate::migration::Job;
+use crate::model::{Cluster, Node};
+use crate::nodes::Nodes;
+use crate::probed::{ProbedShard, Seen};
+
+/// How long a replica may take to report its sequence number just before it takes over.
+const LAST_LOOK: Duration = Duration::from_millis(200);
+
+/// What one round has found out about a cluster.
+#[derive(Debug, Default)]
+pub(super) struct Observation {
+    /// The probes, in the order of [`Cluster::nodes`].
+    pub(super) seen: Vec<Seen>,
+    /// What else is known, by the place of the shard.
+    pub(super) evidence: Vec<Evidence>,
+    /// The migrations that are under way.
+    pub(super) moving: Vec<Job>,
+    pub(super) holds: Holds,
+    /// Whether the cluster has stayed the same while it was probed. Otherwise nodes may have a newer topology than
+    /// their probes show.
+    pub(super) is_settled: bool,
+}
+
+/// What is known about a shard beyond its probes.
+#[derive(Debug, Default)]
+pub(super) struct Evidence {
+    /// Whether it has changed its master or its slots while it was probed: the probes may be older than that.
+    pub(super) is_outdated: bool,
+    /// Whether nothing listens at the address of its master.
+    pub(super) has_ended: bool,
+    /// The votes against a master that is down.
+    pub(super) votes: Option<Votes>,
+    /// What its nodes report about themselves and the others.
+    pub(super) views: BTreeMap<NodeId, Vec<Peer>>,
+    /// How the histories of replicas compare with that of a master that was restarted.
+    pub(super) comparisons: BTreeMap<NodeId, Comparison>,
+    /// The replicas whose resynchronisation is complete.
+    pub(super) resynced: BTreeSet<NodeId>,
+}
+
+/// Asks the questions that the probes of a round leave open.
+#[derive(Clone, Copy)]
+pub(super) struct Observer<'a> {
+    pub(super) nodes: &'a Nodes,
+    pub(super) cluster: &'a Cluster,
+    pub(super) health: &'a Health,
+    pub(super) ballots: &'a Ballots,
+}
+
+impl Observer<'_> {
+    /// The evidence for each shard. `seen` gets the latest answers of replicas whose master is down.
+    pub(super) async fn gather(self, seen: &mut [Seen]) -> Vec<Evidence> {
+        let shards: Vec<ProbedShard<'_>> = self.cluster.probed(seen).collect();
+        let found = join_all(shards.into_iter().map(|shard| self.about(shard))).await;
+        let (evidence, latest): (Vec<_>, Vec<_>) = found.into_iter().unzip();
+        let mut latest: BTreeMap<NodeId, Probe> = latest.into_iter().flatten().collect();
+        for ((_, node), seen) in self.cluster.nodes().zip(seen) {
+            if let Some(probe) = latest.remove(&node.id) {
+                *seen = Ok(probe);
+            }
+        }
+        evidence
+    }
+
+    async fn about(self, shard: ProbedShard<'_>) -> (Evidence, Vec<(NodeId, Probe)>) {
+        let (mut evidence, mut latest) = (Evidence::default(), vec![]);
+        let Some((master, seen)) = shard.master() else {
+            return (evidence, latest);
+        };
+        let has_replica = shard.answering().next().is_some();
+        let is_down = self.health.is_down(&master.id) && has_replica;
+        let restarted = seen
+            .as_ref()
+            .ok()
+            .filter(|it| !self.health.is_trusted(&master.id, it));
+        let is_contested = shard.replicas().any(|(_, seen)| is_master(seen));
+        let refuses = self.health.refusals(&master.id) > 0;
+        let is_absent = seen.as_ref().is_err_and(|error| error.is_absence());
+        let engine = self.nodes.engines.of(self.cluster.engine);
+        let ended = async { is_absent && has_replica && engine.has_ended(&master.addr).await };
+        let votes = async {
+            match is_down {
+                true => Some(self.ballots.count(&master.id).await),
+                false => None,
+            }
+        };
+        (evidence.has_ended, evidence.votes) = tokio::join!(ended, votes);
+        if is_down || is_contested || refuses || restarted.is_some() {
+            evidence.views = self.views(shard).await;
+        }
+        if is_down {
+            latest = self.last_look(shard).await;
+        }
+        if let Some(probe) = restarted {
+            evidence.comparisons = self.compare(shard, master, probe).await;
+        }
+        evidence.resynced = self.resynced(shard).await;
+        (evidence, latest)
+    }
+
+    async fn views(self, shard: ProbedShard<'_>) -> BTreeMap<NodeId, Vec<Peer>> {
+        let mut asked = vec![];
+        for (node, seen) in shard.nodes() {
+            if seen
+                .as_ref()
+                .is_ok_and(|it| it.standing == Standing::Gossip)
+            {
+                asked.push(
+                    async move { (node.id.clone(), self.nodes.peers(self.cluster, node).await) },
+                );
+            }
+        }
+        join_all(asked).await.into_iter().collect()
+    }
+
+    /// The probes have waited for the silent master, and so have the votes. It may have sent more meanwhile.
+    async fn last_look(self, shard: ProbedShard<'_>) -> Vec<(NodeId, Probe)> {
+        let mut asked = vec![];
+        for (node, _) in shard.answering() {
+            asked.push(async move {
+                let now = timeout(LAST_LOOK, self.nodes.probe(self.cluster, node)).await;
+                Some((node.id.clone(), now.ok()?.ok()?))
+            });
+        }
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    async fn compare(
+        self,
+        shard: ProbedShard<'_>,
+        master: &Node,
+        now: &Probe,
+    ) -> BTreeMap<NodeId, Comparison> {
+        let known = self.health.reading(&master.id).map(|known| known.sequence);
+        let mut asked = vec![];
+        // Without an earlier reading, nothing says that it was restarted, unless a replica is ahead of it.
+        let is_ahead = |probe: &Probe| !probe.is_linked && probe.sequence > now.sequence;
+        for (node, probe) in shard.copies() {
+            if known.is_none() && !is_ahead(probe) {
+                continue;
+            }
+            // A replica that is linked again may be far beyond the point at which the master was restarted.
+            let from = known.filter(|_| probe.is_linked).unwrap_or(u64::MAX);
+            let from = from.min(probe.sequence).min(now.sequence).max(1);
+            asked.push(async move {
+                let (engine, replica) = self.nodes.reach(self.cluster, node).ok()?;
+                let (_, master) = self.nodes.reach(self.cluster, master).ok()?;
+                let compared = self
+                    .nodes
+                    .in_time(self.cluster, engine.compare(&master, &replica, from));
+                Some((node.id.clone(), compared.await.ok()??))
+            });
+        }
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    async fn resynced(self, shard: ProbedShard<'_>) -> BTreeSet<NodeId> {
+        let mut resynced = BTreeSet::new();
+        for (node, seen) in shard.nodes() {
+            if let Some((_, Some(mark))) = self.health.resync(&node.id)
+                && seen.as_ref().is_ok_and(|probe| probe.is_linked)
+                && let Ok((engine, access)) = self.nodes.reach(self.cluster, node)
+                && self
+                    .nodes
+                    .in_time(self.cluster, engine.has_resynced(&access, mark))
+                    .await
+                    == Ok(true)
+            {
+                resynced.insert(node.id.clone());
+            }
+        }
+        resynced
+    }
+}
+
+fn is_master(seen: &Seen) -> bool {
+    seen.as_ref().is_ok_and(|probe| probe.role == Role::Master)
+}

@@ -1,0 +1,280 @@
+//! The rounds of one cluster: observe, decide, act.
+
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_consensus::Worker;
+use portolan_consensus::documents::{LostRace, Stored};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use super::decide::{Situation, decide};
+use super::health::{Health, RECHECK};
+use super::observe::{Observation, Observer};
+use super::readings::StoredReadings;
+use super::repairs::Repairs;
+use super::sentries::{Holder, Sentries};
+use super::votes::Ballots;
+use crate::error::ShardsError;
+use crate::events::NewEvent;
+use crate::model::{Cluster, Shard};
+use crate::names::Place;
+use crate::nodes::Nodes;
+use crate::options::ShardsOptions;
+use crate::store::ClusterStore;
+
+/// Between two rounds, however long they take.
+const LEAST_PAUSE: Duration = Duration::from_millis(1);
+/// While a shard changes its master, or its master has just ended, rounds follow one another this quickly, for so long.
+const QUICKLY: Duration = Duration::from_millis(100);
+const HURRY: Duration = Duration::from_secs(3);
+/// After this many rounds, the full topology of nodes at the right version is compared too.
+const COMPARE_EVERY: u64 = 10;
+
+/// The state of a cluster's rounds, for as long as this member leads.
+pub(super) struct Rounds<'a> {
+    store: &'a ClusterStore,
+    nodes: &'a Nodes,
+    place: &'a Place,
+    health: Health,
+    holder: Holder,
+    sentries: Sentries,
+    repairs: Repairs,
+    /// Starts the next round at once.
+    alarm: Arc<Notify>,
+    hurry_until: Instant,
+    count: u64,
+    /// The cluster as it was last read or written.
+    known: Option<Stored<Cluster>>,
+}
+
+impl<'a> Rounds<'a> {
+    pub(super) fn new(store: &'a ClusterStore, nodes: &'a Nodes, place: &'a Place) -> Self {
+        let (holder, alarm) = (Holder::new(nodes.clone()), Arc::new(Notify::new()));
+        Self {
+            health: Health::new(Instant::now()),
+            sentries: Sentries::new(
+                store.clone(),
+                place.clone(),
+                holder.clone(),
+                Arc::clone(&alarm),
+            ),
+            repairs: Repairs::new(nodes.clone(), place.clone(), holder.clone()),
+            hurry_until: Instant::now(),
+            count: 0,
+            known: None,
+            store,
+            nodes,
+            place,
+            holder,
+            alarm,
+        }
+    }
+
+    /// Runs rounds until the cluster is deleted or `term` ends.
+    pub(super) async fn run(mut self, term: &CancellationToken, worker: &Worker) {
+        let mut readings = StoredReadings::recall(self.store, self.place, &mut self.health).await;
+        let mut options = ShardsOptions::clone(&self.nodes.options);
+        while !term.is_cancelled() {
+            let began = Instant::now();
+            match self.current().await {
+                Ok(Some(stored)) => {
+                    options = self.nodes.options.with(&stored.document.settings);
+                    worker.report(&self.round(stored, &options, began).await);
+                }
+                Ok(None) => return,
+                Err(error) => worker.failed(error),
+            }
+            if let Some(stored) = &self.known {
+                readings
+                    .update(self.store, self.place, stored, &self.health)
+                    .await;
+            }
+            // The wait for a node that hangs is a part of the interval.
+            let due = (began + self.pause(&options)).max(Instant::now() + LEAST_PAUSE);
+            let alarm = timeout_at(due, self.alarm.notified());
+            if let Some(Ok(())) = term.run_until_cancelled(alarm).await {
+                self.hurry();
+            }
+        }
+    }
+
+    fn hurry(&mut self) {
+        self.hurry_until = Instant::now() + HURRY;
+    }
+
+    /// The time from the start of one round to that of the next.
+    fn pause(&self, options: &ShardsOptions) -> Duration {
+        let interval = options.probe_interval();
+        let pause = match self.health.suspects_any() {
+            true => interval.mul_f64(RECHECK),
+            // Up to a tenth less, which spreads the probes of different clusters over time.
+            false => {
+                let hash =
+                    BuildHasherDefault::<DefaultHasher>::new().hash_one((self.place, self.count));
+                interval - interval.mul_f64((hash % 100) as f64 / 1_000.0)
+            }
+        };
+        match Instant::now() < self.hurry_until {
+            true => pause.min(QUICKLY),
+            false => pause,
+        }
+    }
+
+    /// The stored cluster. It is decoded only when it has changed.
+    async fn current(&mut self) -> Result<Option<Stored<Cluster>>, ShardsError> {
+        let known = self.known.as_ref().map(|known| known.modified);
+        if self.store.revision(self.place).await? != known {
+            self.known = self.store.here(self.place).await?;
+        }
+        Ok(self.known.clone())
+    }
+
+    /// What cannot be stored does not keep the rest from being done; the first error is returned.
+    async fn round(
+        &mut self,
+        probed: Stored<Cluster>,
+        options: &ShardsOptions,
+        began: Instant,
+    ) -> Result<(), ShardsError> {
+        self.count += 1;
+        let Some((mut stored, observation)) = self.observe(&probed, options, began).await? else {
+            return Ok(());
+        };
+        let differing = self
+            .repairs
+            .collect(stored.document.version, &mut self.health);
+        let situation = Situation {
+            cluster: &stored.document,
+            observation: &observation,
+            health: &self.health,
+            options,
+            is_upgraded: self.store.is_upgraded(),
+            // Not in the same round for all clusters.
+            compares: (self.count + stored.created.0).is_multiple_of(COMPARE_EVERY),
+            differing: &differing,
+        };
+        let mut decision = decide(&situation);
+        let mut result = Ok(());
+        if decision.cluster != stored.document || !decision.events.is_empty() {
+            match self
+                .commit(&stored, &decision.cluster, &decision.events)
+                .await
+            {
+                Ok(after) => stored = after,
+                Err(error) => {
+                    decision.fall_back(&stored.document);
+                    result = Err(error);
+                }
+            }
+        }
+        for (master, reading) in decision.trusted {
+            self.health.trust(&master, reading);
+        }
+        for (kind, text) in decision.notices {
+            self.health.tell_once(kind, text);
+        }
+        if decision.is_urgent {
+            self.hurry();
+        }
+        self.health.forget_resyncs(&stored.document);
+        self.repairs.start(&stored.document, decision.repairs).await;
+        self.sentries.post(&stored.document, &observation.seen);
+        self.known = Some(stored);
+        let events = self.health.take_events();
+        if !events.is_empty()
+            && let Err(error) = self.store.record(self.place, &events).await
+        {
+            self.health.give_back(events);
+            result = result.and(Err(error));
+        }
+        // The next round decides on what the winner has stored.
+        result.or_else(|error| {
+            if error.is_lost_race() {
+                Ok(())
+            } else {
+                Err(error)
+            }
+        })
+    }
+
+    /// Stores a decision, after the events that led to it.
+    async fn commit(
+        &mut self,
+        stored: &Stored<Cluster>,
+        after: &Cluster,
+        events: &[NewEvent],
+    ) -> Result<Stored<Cluster>, ShardsError> {
+        let earlier = self.health.take_events();
+        let all = [&earlier, events].concat();
+        let committed = self
+            .store
+            .amend(self.place, stored, after.clone(), &all)
+            .await;
+        if committed.is_err() {
+            self.health.give_back(earlier);
+        }
+        committed
+    }
+
+    /// Probes the nodes, and gathers the evidence. Returns it with the cluster as it is stored afterwards; nothing if
+    /// that has other nodes.
+    async fn observe(
+        &mut self,
+        probed: &Stored<Cluster>,
+        options: &ShardsOptions,
+        began: Instant,
+    ) -> Result<Option<(Stored<Cluster>, Observation)>, ShardsError> {
+        let cluster = &probed.document;
+        let ballots = Ballots::open(
+            &self.store.group,
+            self.place,
+            cluster,
+            options,
+            &self.health,
+        );
+        let mut busy = self.holder.holds().pending;
+        let mut seen = self.nodes.probe_all(cluster).await;
+        let mut holds = self.holder.holds();
+        holds.pending.append(&mut busy);
+        let is_busy = |id: &_| holds.pending.contains(id);
+        self.health.notice(cluster, &seen, is_busy, options, began);
+        let up = seen.iter().filter(|seen| seen.is_ok()).count();
+        self.store.meter.probed(self.place, up, seen.len() - up);
+        let observer = Observer {
+            nodes: self.nodes,
+            cluster,
+            health: &self.health,
+            ballots: &ballots,
+        };
+        let mut evidence = observer.gather(&mut seen).await;
+        let moving = self.store.under_way(self.place).await;
+        let Some(stored) = self.current().await? else {
+            return Ok(None);
+        };
+        let same_nodes = |(old, new): (&Shard, &Shard)| {
+            old.nodes
+                .iter()
+                .map(|it| &it.id)
+                .eq(new.nodes.iter().map(|it| &it.id))
+        };
+        let pairs = || cluster.shards.iter().zip(&stored.document.shards);
+        if cluster.shards.len() != stored.document.shards.len() || !pairs().all(same_nodes) {
+            return Ok(None);
+        }
+        for (evidence, (old, new)) in evidence.iter_mut().zip(pairs()) {
+            let master = |shard: &Shard| shard.master().map(|it| (it.id.clone(), it.addr.clone()));
+            evidence.is_outdated = master(old) != master(new) || old.slots != new.slots;
+        }
+        let observation = Observation {
+            seen,
+            evidence,
+            moving,
+            holds,
+            is_settled: stored.modified == probed.modified,
+        };
+        Ok(Some((stored, observation)))
+    }
+}

@@ -1,0 +1,148 @@
+//! Notices at once that the process of a master has ended, and holds its replicas.
+//!
+//! A master can be back within milliseconds, with less data, and its replicas copy it within a second. Probes are too
+//! slow for that. So the leader keeps an idle connection to each master, which closes with the process.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use portolan_engine::{NodeAddr, NodeError, NodeId, Probe, Role};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::model::{Cluster, Node};
+use crate::names::Place;
+use crate::nodes::Nodes;
+use crate::probed::Seen;
+use crate::store::ClusterStore;
+
+/// A connection is replaced after this long, before a firewall forgets it without telling either end.
+const RENEW: Duration = Duration::from_secs(60);
+
+/// The replicas that this leader holds. A node does not show its hold while it is linked, or once it is a master.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Holds {
+    /// Those that have been told to. Kvrocks answers nothing for up to a second meanwhile.
+    pub(super) pending: BTreeSet<NodeId>,
+    pub(super) held: BTreeSet<NodeId>,
+}
+
+/// Holds and releases replicas. Clones share what is known.
+#[derive(Clone)]
+pub(super) struct Holder {
+    nodes: Nodes,
+    holds: Arc<Mutex<Holds>>,
+}
+
+impl Holder {
+    pub(super) fn new(nodes: Nodes) -> Self {
+        Self {
+            nodes,
+            holds: Arc::default(),
+        }
+    }
+
+    pub(super) fn holds(&self) -> Holds {
+        self.holds.lock().clone()
+    }
+
+    pub(super) async fn hold(&self, cluster: &Cluster, node: &Node) -> Result<(), NodeError> {
+        let (engine, access) = self.nodes.reach(cluster, node)?;
+        // Portolan sends no commands to an unknown server.
+        if let Err(error @ NodeError::Stranger(_)) = self.nodes.probe(cluster, node).await {
+            return Err(error);
+        }
+        if !self.holds.lock().pending.insert(node.id.clone()) {
+            return Ok(());
+        }
+        let held = engine.hold(&access).await;
+        let mut holds = self.holds.lock();
+        holds.pending.remove(&node.id);
+        if held.is_ok() {
+            holds.held.insert(node.id.clone());
+        }
+        held
+    }
+
+    pub(super) fn released(&self, id: &NodeId) {
+        self.holds.lock().held.remove(id);
+    }
+}
+
+/// One task for each master that has replicas.
+pub(super) struct Sentries {
+    store: ClusterStore,
+    place: Place,
+    holder: Holder,
+    posts: BTreeMap<(NodeId, NodeAddr), AbortOnDropHandle<()>>,
+    /// Rings when a master has ended, and again when its replicas are held.
+    alarm: Arc<Notify>,
+}
+
+impl Sentries {
+    pub(super) fn new(
+        store: ClusterStore,
+        place: Place,
+        holder: Holder,
+        alarm: Arc<Notify>,
+    ) -> Self {
+        Self {
+            store,
+            place,
+            holder,
+            posts: BTreeMap::new(),
+            alarm,
+        }
+    }
+
+    /// Posts a sentry at each master that answers and has none.
+    pub(super) fn post(&mut self, cluster: &Cluster, seen: &[Seen]) {
+        let mut former = std::mem::take(&mut self.posts);
+        for shard in cluster.probed(seen).filter(|it| it.shard.nodes.len() > 1) {
+            let Some((master, seen)) = shard.master() else {
+                continue;
+            };
+            let key = (master.id.clone(), master.addr.clone());
+            let post = match (former.remove(&key).filter(|it| !it.is_finished()), seen) {
+                (Some(post), _) => post,
+                (None, Ok(probe)) => self.sentry(cluster, master, probe),
+                (None, Err(_)) => continue,
+            };
+            self.posts.insert(key, post);
+        }
+    }
+
+    fn sentry(&self, cluster: &Cluster, master: &Node, probe: &Probe) -> AbortOnDropHandle<()> {
+        let (store, place) = (self.store.clone(), self.place.clone());
+        let (holder, alarm) = (self.holder.clone(), Arc::clone(&self.alarm));
+        let (kind, master, process) = (cluster.engine, master.clone(), probe.process.clone());
+        AbortOnDropHandle::new(tokio::spawn(async move {
+            let engine = holder.nodes.engines.of(kind);
+            while timeout(RENEW, engine.hangs_up(&master.addr)).await.is_err() {}
+            // In a task of its own, which ends its holds even if the master is replaced meanwhile.
+            tokio::spawn(async move {
+                let Ok(Some(stored)) = store.here(&place).await else {
+                    return;
+                };
+                let cluster = &stored.document;
+                let seen = holder.nodes.probe(cluster, &master).await;
+                // A server also closes connections that are idle, or too many.
+                if seen.is_ok_and(|probe| probe.process == process) {
+                    return;
+                }
+                alarm.notify_one();
+                let mut shards = cluster.shards.iter();
+                let shard = shards.find(|it| it.master().is_some_and(|it| it.id == master.id));
+                let nodes = shard.into_iter().flat_map(|shard| &shard.nodes);
+                let replicas: Vec<&Node> = nodes.filter(|it| it.role == Role::Slave).collect();
+                // The next round tries again where this fails, and reports it.
+                join_all(replicas.into_iter().map(|node| holder.hold(cluster, node))).await;
+                alarm.notify_one();
+            });
+        }))
+    }
+}

@@ -1,0 +1,212 @@
+//! The port to the group of members: its store, its voters and its clock.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use futures_util::stream::{BoxStream, StreamExt};
+use portolan_consensus::documents::{DocumentError, Documents};
+use portolan_consensus::{
+    ClusterKey, Consistency, Feature, Member, Record, Revision, Space, Txn, WatchError, now_ms,
+};
+use portolan_engine::NodeId;
+use serde::{Deserialize, Serialize};
+
+use crate::events::{Event, EventKind};
+use crate::keys;
+use crate::model::Cluster;
+use crate::names::{Name, Place};
+
+/// The topic under which members ask one another whether they reach a node.
+pub(crate) const REACH: &str = "shards/reach";
+
+/// What sharded clusters need from their group. Keys are those of the space `shards`.
+#[async_trait]
+pub trait Group: Send + Sync {
+    /// Reads one key.
+    async fn read(
+        &self,
+        key: &str,
+        consistency: Consistency,
+    ) -> Result<Option<Record>, DocumentError>;
+
+    /// The keys below `prefix`, without it.
+    async fn names(
+        &self,
+        prefix: &str,
+        consistency: Consistency,
+    ) -> Result<Vec<String>, DocumentError>;
+
+    /// Commits a change, and adds events to the journal at the key `journal` with it.
+    async fn commit(
+        &self,
+        change: Txn,
+        journal: &str,
+        events: &[(EventKind, String)],
+    ) -> Result<Revision, DocumentError>;
+
+    /// The events of a cluster that existed at the revision `from`, after the number `after`, until it is deleted.
+    fn follow(
+        &self,
+        place: &Place,
+        from: Revision,
+        after: Option<u64>,
+    ) -> BoxStream<'static, Event>;
+
+    /// Asks all other voters whether they reach a node that this member does not.
+    async fn votes(&self, place: &Place, node: &NodeId, patience: Duration) -> Votes;
+
+    /// The key for passwords; none before this member belongs to a group.
+    fn key(&self) -> Option<ClusterKey>;
+
+    /// Whether every member can read what a feature writes.
+    fn supports(&self, feature: Feature) -> bool;
+
+    /// Milliseconds since 1970.
+    fn now_ms(&self) -> u64;
+}
+
+/// The voters' answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Votes {
+    /// How many voters cannot reach the node, the leader included.
+    pub down: usize,
+    /// The number of all voters, whether they answered or not.
+    pub voters: usize,
+}
+
+impl Votes {
+    pub(crate) fn is_majority(self) -> bool {
+        self.down > self.voters / 2
+    }
+}
+
+/// Asks a voter whether it reaches a node.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ReachQuestion {
+    pub(crate) namespace: Name,
+    pub(crate) cluster: Name,
+    pub(crate) node: NodeId,
+}
+
+/// Whether a voter reaches the node; none if it does not know the node.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ReachAnswer {
+    pub(crate) reaches: Option<bool>,
+}
+
+fn documents(member: &Member) -> Documents {
+    Documents::new(member.clone(), Space::Shards)
+}
+
+#[async_trait]
+impl Group for Member {
+    async fn read(
+        &self,
+        key: &str,
+        consistency: Consistency,
+    ) -> Result<Option<Record>, DocumentError> {
+        Ok(self.get(Space::Shards, key, consistency).await?)
+    }
+
+    async fn names(
+        &self,
+        prefix: &str,
+        consistency: Consistency,
+    ) -> Result<Vec<String>, DocumentError> {
+        Ok(documents(self).names(prefix, consistency).await?.0)
+    }
+
+    async fn commit(
+        &self,
+        change: Txn,
+        journal: &str,
+        events: &[(EventKind, String)],
+    ) -> Result<Revision, DocumentError> {
+        documents(self).commit_with(change, journal, events).await
+    }
+
+    fn follow(
+        &self,
+        (namespace, name): &Place,
+        from: Revision,
+        after: Option<u64>,
+    ) -> BoxStream<'static, Event> {
+        let events = documents(self).follow(keys::events(namespace, name), from, after);
+        // The events cannot show the deletion of a cluster that has none.
+        let is_gone = deleted(self.clone(), keys::cluster(namespace, name), from);
+        events.take_until(Box::pin(is_gone)).boxed()
+    }
+
+    async fn votes(&self, place: &Place, node: &NodeId, patience: Duration) -> Votes {
+        let question = ReachQuestion {
+            namespace: place.0.clone(),
+            cluster: place.1.clone(),
+            node: node.clone(),
+        };
+        let question = serde_json::to_vec(&question).unwrap_or_default();
+        let voters = self.voters();
+        let others = voters.iter().filter(|id| **id != self.id());
+        let answers = others.map(|id| {
+            let answer = self.ask(*id, REACH, question.clone(), patience);
+            async move {
+                let answer = answer.await.ok()?;
+                serde_json::from_slice::<ReachAnswer>(&answer).ok()?.reaches
+            }
+        });
+        let answers = join_all(answers).await;
+        let down = answers.iter().filter(|answer| **answer == Some(false));
+        Votes {
+            down: down.count() + usize::from(voters.contains(&self.id())),
+            voters: voters.len(),
+        }
+    }
+
+    fn key(&self) -> Option<ClusterKey> {
+        self.cluster_key()
+    }
+
+    fn supports(&self, feature: Feature) -> bool {
+        self.has_feature(feature)
+    }
+
+    fn now_ms(&self) -> u64 {
+        now_ms()
+    }
+}
+
+/// Waits until a cluster that existed at a revision is deleted, or this member stops.
+async fn deleted(member: Member, key: String, from: Revision) {
+    let documents = documents(&member);
+    let watch = |from| member.watch(Space::Shards, key.clone(), from);
+    let mut changes = watch(from);
+    loop {
+        match changes.next().await {
+            Ok(change) if *change.key == *key && change.record.is_none() => return,
+            Ok(_) => {}
+            Err(WatchError::Closed) => return,
+            // The deletion may be among the changes that were missed.
+            Err(WatchError::Compacted { oldest }) => {
+                let cluster = documents.load::<Cluster>(&key, Consistency::Stale);
+                if matches!(cluster.await, Ok(None)) {
+                    return;
+                }
+                changes = watch(oldest);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_majority_is_more_than_half_of_all_voters() {
+        let majority = |down, voters| Votes { down, voters }.is_majority();
+        assert!(majority(1, 1));
+        assert!(!majority(1, 2) && majority(2, 2));
+        assert!(!majority(1, 3) && majority(2, 3));
+        assert!(!majority(2, 4) && majority(3, 4));
+    }
+}

@@ -1,0 +1,139 @@
+//! The nodes of clusters: probes them, and gives them their topology.
+
+mod desired;
+mod identity;
+mod push;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use portolan_engine::{Access, Engine, Engines, NodeError, Peer, SlotRange, Transfer};
+use tokio::time::timeout;
+
+pub(crate) use self::desired::Desired;
+pub use self::push::Push;
+pub(crate) use self::push::Unreached;
+use crate::error::ShardsError;
+use crate::migration::Job;
+use crate::model::{Cluster, Node};
+use crate::options::ShardsOptions;
+use crate::probed::Seen;
+use crate::secrets::Secrets;
+use crate::store::ClusterStore;
+
+/// How many nodes a warning names.
+const NAMED: usize = 3;
+
+/// Reaches nodes with their stored credentials. Clones share the connections.
+#[derive(Clone)]
+pub(crate) struct Nodes {
+    store: ClusterStore,
+    pub(crate) engines: Engines,
+    pub(crate) secrets: Secrets,
+    /// The daemon's options, without the settings of a cluster.
+    pub(crate) options: Arc<ShardsOptions>,
+}
+
+impl Nodes {
+    pub(crate) fn new(store: ClusterStore, engines: Engines, options: ShardsOptions) -> Self {
+        Self {
+            secrets: Secrets::new(store.group.clone()),
+            store,
+            engines,
+            options: Arc::new(options),
+        }
+    }
+
+    /// The engine of a cluster, and the access to one of its nodes.
+    pub(crate) fn reach(
+        &self,
+        cluster: &Cluster,
+        node: &Node,
+    ) -> Result<(&dyn Engine, Access), NodeError> {
+        let access = self.secrets.access(node);
+        let access = access.map_err(|error| NodeError::Password(error.to_string()))?;
+        Ok((self.engines.of(cluster.engine), access))
+    }
+
+    /// The move of some slots of a migration between two masters.
+    pub(crate) fn transfer(
+        &self,
+        job: &Job,
+        slots: SlotRange,
+        source: &Node,
+        target: &Node,
+    ) -> Result<Transfer, ShardsError> {
+        Ok(Transfer {
+            slots,
+            source: self.secrets.access(source)?,
+            source_id: source.id.clone(),
+            target: self.secrets.access(target)?,
+            target_id: target.id.clone(),
+            attempts: job.attempts,
+        })
+    }
+
+    /// Waits for an answer as long as a probe may take.
+    pub(crate) async fn in_time<T>(
+        &self,
+        cluster: &Cluster,
+        answer: impl Future<Output = Result<T, NodeError>>,
+    ) -> Result<T, NodeError> {
+        let patience = self.options.with(&cluster.settings).probe_timeout();
+        timeout(patience, answer).await.unwrap_or_else(|_| {
+            let ms = patience.as_millis();
+            Err(NodeError::Unreachable(format!("no answer within {ms} ms")))
+        })
+    }
+
+    /// Probes all nodes at once. The results are in the order of [`Cluster::nodes`].
+    pub(crate) async fn probe_all(&self, cluster: &Cluster) -> Vec<Seen> {
+        let probes = cluster.nodes().map(|(_, node)| self.probe(cluster, node));
+        let mut seen = join_all(probes).await;
+        self.unmask(cluster, &mut seen).await;
+        seen
+    }
+
+    /// Probes a node. An answer from another node is an error.
+    pub(crate) async fn probe(&self, cluster: &Cluster, node: &Node) -> Seen {
+        identity::as_meant(node, self.ask(cluster, node).await)
+    }
+
+    /// Probes whatever server answers at a node's address.
+    pub(crate) async fn ask(&self, cluster: &Cluster, node: &Node) -> Seen {
+        let (engine, access) = self.reach(cluster, node)?;
+        self.in_time(cluster, engine.probe(&access)).await
+    }
+
+    /// What a node reports about itself and the others; empty if it does not answer in time.
+    pub(crate) async fn peers(&self, cluster: &Cluster, node: &Node) -> Vec<Peer> {
+        let Ok((engine, access)) = self.reach(cluster, node) else {
+            return vec![];
+        };
+        let peers = self.in_time(cluster, engine.peers(&access));
+        peers.await.unwrap_or_default()
+    }
+
+    /// One sentence for each setting of these nodes that invites the loss of data.
+    pub(crate) async fn warnings(&self, cluster: &Cluster, nodes: Vec<&Node>) -> Vec<String> {
+        let asked = nodes.iter().map(|node| async move {
+            let (engine, access) = self.reach(cluster, node)?;
+            self.in_time(cluster, engine.risks(&access)).await
+        });
+        let mut concerned: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        for (node, risks) in nodes.iter().zip(join_all(asked).await) {
+            for risk in risks.unwrap_or_default() {
+                concerned.entry(risk).or_default().push(node.addr.as_str());
+            }
+        }
+        let warning = |(risk, addrs): (String, Vec<&str>)| {
+            let (named, more) = addrs.split_at(addrs.len().min(NAMED));
+            match more.len() {
+                0 => format!("at {}, {risk}", named.join(", ")),
+                more => format!("at {} and {more} more, {risk}", named.join(", ")),
+            }
+        };
+        concerned.into_iter().map(warning).collect()
+    }
+}

@@ -1,0 +1,149 @@
+//! The topology that each node of a cluster should have.
+
+use std::borrow::Cow;
+
+use portolan_engine::{Member, NodeId, Past, Role, SlotRange, SlotSet, Topology};
+
+use crate::migration::Job;
+use crate::model::Cluster;
+
+/// A cluster as its nodes should know it.
+pub(crate) struct Desired {
+    pub(crate) cluster: Cluster,
+    /// The topology of all nodes but fenced masters.
+    pub(crate) topology: Topology,
+    moving: Vec<Job>,
+}
+
+impl Desired {
+    /// `moving` are the migrations that are under way.
+    pub(crate) fn new(cluster: Cluster, moving: Vec<Job>) -> Self {
+        let ranges: Vec<SlotRange> = moving.iter().map(|job| job.slots).collect();
+        Self {
+            topology: topology_of(&cluster, ranges.into()),
+            cluster,
+            moving,
+        }
+    }
+
+    /// The topology of one node. For a master in a handover, its successor owns its slots already.
+    pub(crate) fn of(&self, id: &NodeId) -> Cow<'_, Topology> {
+        let fenced = self.cluster.shards.iter().find_map(|shard| {
+            let handover = shard.handover.as_ref()?;
+            let is_there = shard.nodes.iter().any(|node| node.id == handover.to);
+            (shard.master()?.id == *id && is_there).then_some((&handover.to, &shard.slots))
+        });
+        let Some((successor, slots)) = fenced else {
+            return Cow::Borrowed(&self.topology);
+        };
+        let mut topology = self.topology.clone();
+        for member in &mut topology.members {
+            if member.id == *id {
+                member.slots = SlotSet::default();
+            } else if member.id == *successor {
+                (member.role, member.master) = (Role::Master, None);
+                member.slots = slots.clone();
+            }
+        }
+        Cow::Owned(topology)
+    }
+
+    /// The migration whose slots a master owns in its topology, although their keys may have left. Only the process
+    /// that has sent them knows that: any other must not get these slots until the target has said what arrived.
+    pub(crate) fn sent_by(&self, master: &NodeId) -> Option<&Job> {
+        let cluster = &self.cluster;
+        let is_source = |job: &&Job| {
+            let source = job
+                .ends(cluster)
+                .and_then(|(from, _)| cluster.shards[from].master());
+            source.is_some_and(|source| source.id == *master)
+        };
+        let job = self.moving.iter().find(is_source);
+        job.filter(|_| !cluster.engine.hands_over())
+    }
+}
+
+/// The masters that Portolan has chosen and that have not taken over yet.
+fn appointed(cluster: &Cluster) -> Vec<NodeId> {
+    let switching = cluster.shards.iter().filter(|shard| shard.is_switching);
+    let masters = switching.filter_map(|shard| shard.master());
+    masters.map(|master| master.id.clone()).collect()
+}
+
+fn topology_of(cluster: &Cluster, in_motion: SlotSet) -> Topology {
+    let members = cluster.nodes().map(|(index, node)| {
+        let shard = &cluster.shards[index];
+        let is_master = node.role == Role::Master;
+        Member {
+            id: node.id.clone(),
+            addr: node.addr.clone(),
+            role: node.role,
+            master: (!is_master)
+                .then(|| shard.master().map(|master| master.id.clone()))
+                .flatten(),
+            slots: if is_master {
+                shard.slots.clone()
+            } else {
+                SlotSet::default()
+            },
+        }
+    });
+    Topology {
+        version: cluster.version,
+        members: members.collect(),
+        removed: cluster.removed.iter().cloned().collect(),
+        in_motion,
+        appointed: appointed(cluster),
+        pasts: pasts(cluster),
+    }
+}
+
+/// The histories of the replicas, which are compared before they learn whom to follow. A master needs none:
+/// its data is the shard's history.
+fn pasts(cluster: &Cluster) -> Vec<Past> {
+    let replicas = cluster.nodes().filter(|(_, node)| node.role == Role::Slave);
+    let pasts = replicas.map(|(index, node)| Past {
+        id: node.id.clone(),
+        forks: cluster.shards[index].forks.clone(),
+        synced_at: node.synced_at,
+        was_misled: node.version_ahead.is_some(),
+        shared_up_to: node.shared_up_to,
+        is_noted: node.needs_resync,
+    });
+    pasts.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::samples::cluster;
+
+    #[test]
+    fn only_a_master_that_was_appointed_here_and_not_seen_since_is_to_be_made_one() {
+        let mut cluster = cluster(2, 2);
+        let told = |cluster: &Cluster| topology_of(cluster, SlotSet::default()).appointed;
+        assert_eq!(told(&cluster), []);
+        let replica = cluster.shards[1].nodes[1].id.clone();
+        cluster.promote(1, &replica, None).unwrap();
+        assert_eq!(told(&cluster), [replica]);
+        cluster.shards[1].is_switching = false;
+        assert_eq!(told(&cluster), []);
+    }
+
+    #[test]
+    fn only_a_fenced_master_learns_that_its_successor_owns_its_slots() {
+        let mut cluster = cluster(1, 2);
+        let [master, replica] = [0, 1].map(|at| cluster.shards[0].nodes[at].id.clone());
+        cluster.begin_handover(0, &replica, 100, String::new());
+        let owners = |cluster: &Cluster, id: &NodeId| -> Vec<NodeId> {
+            let members = Desired::new(cluster.clone(), vec![]).of(id).members.clone();
+            let owners = members.into_iter().filter(|it| !it.slots.is_empty());
+            owners.map(|member| member.id).collect()
+        };
+        assert_eq!(owners(&cluster, &master), std::slice::from_ref(&replica));
+        assert_eq!(owners(&cluster, &replica), std::slice::from_ref(&master));
+        cluster.abort_handover(0);
+        assert_eq!(owners(&cluster, &master), [master]);
+        assert_eq!(cluster.version, 3, "or the master would ignore it");
+    }
+}

@@ -1,0 +1,286 @@
+//! Pushes the stored topology to nodes. Every push goes through [`Nodes::push`].
+
+use futures_util::future::join_all;
+use portolan_engine::{NodeAddr, NodeError, NodeId, Pushed, Standing, Strayed, Topology};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::{Desired, Nodes};
+use crate::error::ShardsError;
+use crate::events::{EventKind, writes_lost};
+use crate::model::{Cluster, Node};
+use crate::names::Place;
+
+/// The result of pushing a topology to nodes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct Push {
+    /// The version that was pushed.
+    pub version: u64,
+    /// The nodes that have it.
+    pub reached: Vec<NodeAddr>,
+    /// The nodes that do not, and why.
+    pub failed: Vec<Unreached>,
+    /// The settings of new nodes that invite the loss of data.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// A node that did not get the topology.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct Unreached {
+    /// Its address.
+    pub addr: NodeAddr,
+    /// The reason.
+    pub reason: String,
+}
+
+impl Push {
+    /// Adds the result of a later push.
+    pub(crate) fn and(mut self, later: Self) -> Self {
+        self.reached.extend(later.reached);
+        self.failed.extend(later.failed);
+        self
+    }
+}
+
+impl Unreached {
+    pub(crate) fn new(node: &Node, error: ShardsError) -> Self {
+        let unreached = Self {
+            addr: node.addr.clone(),
+            reason: match error {
+                // The address is in `addr` already.
+                ShardsError::Node { error, .. } => error.to_string(),
+                error => error.to_string(),
+            },
+        };
+        tracing::warn!(addr = %unreached.addr, reason = %unreached.reason, "a node did not get its topology");
+        unreached
+    }
+}
+
+impl Nodes {
+    /// The topologies of a cluster's nodes.
+    pub(crate) async fn desired(&self, place: &Place, cluster: &Cluster) -> Desired {
+        Desired::new(cluster.clone(), self.store.under_way(place).await)
+    }
+
+    /// Pushes to all nodes in parallel, so an unreachable node does not delay the others.
+    pub(crate) async fn push_to_all(&self, place: &Place, cluster: &Cluster, force: bool) -> Push {
+        self.push_to(place, cluster, force, |_| true).await
+    }
+
+    /// Pushes to the `wanted` nodes in parallel.
+    pub(crate) async fn push_to(
+        &self,
+        place: &Place,
+        cluster: &Cluster,
+        force: bool,
+        wanted: impl Fn(&Node) -> bool + Send,
+    ) -> Push {
+        let desired = &self.desired(place, cluster).await;
+        let nodes = cluster.nodes().map(|(_, node)| node);
+        let nodes: Vec<&Node> = nodes.filter(|node| wanted(node)).collect();
+        let pushes = nodes.into_iter().map(|node| {
+            async move {
+                if node.needs_resync && !force {
+                    // Whether it was resynchronised can be seen only before the push.
+                    let text = format!("node {} has to be resynchronised", node.addr);
+                    return Err(Unreached::new(node, ShardsError::Conflict(text)));
+                }
+                let told = self.push(place, desired, node, force);
+                match told.await {
+                    Ok(_) => Ok(node.addr.clone()),
+                    Err(error) => Err(Unreached::new(node, error)),
+                }
+            }
+        });
+        let mut push = Push {
+            version: cluster.version,
+            ..Push::default()
+        };
+        for pushed in join_all(pushes).await {
+            match pushed {
+                Ok(addr) => push.reached.push(addr),
+                Err(unreached) => push.failed.push(unreached),
+            }
+        }
+        push
+    }
+
+    /// Pushes a topology to one node. If the node has writes that its shard does not have, that is stored
+    /// first, because nothing shows them afterwards.
+    pub(crate) async fn push(
+        &self,
+        place: &Place,
+        desired: &Desired,
+        node: &Node,
+        force: bool,
+    ) -> Result<Pushed, ShardsError> {
+        if let Some(job) = desired.sent_by(&node.id)
+            && (job.source.as_ref().is_some_and(|source| *source != node.id)
+                || self.has_no_topology(&desired.cluster, node).await?)
+        {
+            return Err(ShardsError::Unavailable(format!(
+                "it gets its topology when the target of migration {} has said whether the slots {} have \
+                 arrived",
+                job.id, job.slots
+            )));
+        }
+        let engine = self.engines.of(desired.cluster.engine);
+        let access = self.secrets.access(node)?;
+        let push = async |topology: &Topology| {
+            let pushed = engine.push(&access, &node.id, topology, force).await;
+            pushed.map_err(ShardsError::node(&node.addr))
+        };
+        let mut topology = desired.of(&node.id);
+        let mut strayed = match push(&topology).await? {
+            Pushed::Strayed(strayed) => strayed,
+            pushed => return Ok(pushed),
+        };
+        let drops_them = self.drops_writes(&desired.cluster, node).await;
+        if !strayed.is_told {
+            if !drops_them {
+                self.store
+                    .update(place, |cluster| {
+                        mark(cluster, &node.id, strayed);
+                        Ok(vec![])
+                    })
+                    .await?;
+            }
+            let pasts = &mut topology.to_mut().pasts;
+            let past = pasts.iter_mut().find(|past| past.id == node.id);
+            past.into_iter().for_each(|past| past.is_noted = true);
+            match push(&topology).await {
+                // As a master, it has taken writes up to the last moment.
+                Ok(Pushed::Strayed(last)) if last.writes > strayed.writes => strayed = last,
+                Ok(_) => {}
+                Err(error) => {
+                    self.note_strayed(place, node, strayed, drops_them).await?;
+                    return Err(error);
+                }
+            }
+        }
+        self.note_strayed(place, node, strayed, drops_them).await?;
+        Ok(Pushed::Changed)
+    }
+
+    async fn has_no_topology(&self, cluster: &Cluster, node: &Node) -> Result<bool, ShardsError> {
+        let probe = self.probe(cluster, node).await;
+        Ok(probe.map_err(ShardsError::node(&node.addr))?.standing == Standing::Outside)
+    }
+
+    /// Counts the writes that a node has and its shard does not, and records whether it may keep them.
+    async fn note_strayed(
+        &self,
+        place: &Place,
+        node: &Node,
+        strayed: Strayed,
+        drops_them: bool,
+    ) -> Result<(), ShardsError> {
+        let (addr, writes) = (&node.addr, strayed.writes);
+        if drops_them && writes == 1 {
+            // A node that compares histories writes one entry whenever it starts.
+            return Ok(());
+        }
+        let what = format!("{addr} has up to {writes} writes that its shard does not have");
+        let text = match drops_them {
+            true => format!("{what}: it drops them as it becomes a replica"),
+            false => format!(
+                "{what}, and would keep them and miss as many writes of its master: it cannot become the \
+                 master until it is resynchronised, which follows when its master is stable"
+            ),
+        };
+        let noted = self.store.update(place, |cluster| {
+            if !drops_them {
+                mark(cluster, &node.id, strayed);
+            }
+            let mut events = vec![(EventKind::NeedsResync, text.clone())];
+            let index = cluster.nodes().find(|(_, other)| other.id == node.id);
+            // The writes of a node that never had the shard's data were not the shard's.
+            if let Some((index, _)) = index.filter(|_| node.synced_at > 0) {
+                let cause = format!("only {addr} has them, and another node is the master");
+                events.push(writes_lost(
+                    index,
+                    &format!("up to {writes} writes"),
+                    &cause,
+                ));
+            }
+            Ok(events)
+        });
+        noted.await.map(drop)
+    }
+
+    /// Whether a node that becomes a replica drops the writes that only it has: both it and its master must
+    /// compare histories. A node that does not answer counts as one that does not.
+    async fn drops_writes(&self, cluster: &Cluster, node: &Node) -> bool {
+        let compares = async |node: &Node| match self.reach(cluster, node) {
+            Ok((engine, access)) => engine.compares_histories(&access).await == Ok(true),
+            Err(_) => false,
+        };
+        let index = cluster.nodes().find(|(_, other)| other.id == node.id);
+        match index.and_then(|(index, _)| cluster.shards[index].master()) {
+            Some(master) => compares(node).await && compares(master).await,
+            None => false,
+        }
+    }
+
+    /// Detaches removed nodes, and returns those that could not be reached.
+    pub(crate) async fn detach_all(
+        &self,
+        place: &Place,
+        cluster: &Cluster,
+        nodes: Vec<&Node>,
+    ) -> Vec<Unreached> {
+        let rest = &self.desired(place, cluster).await;
+        let gone = nodes.into_iter().map(|node| async move {
+            // Another server at its address may belong to somebody else, and resetting a replica deletes its
+            // data.
+            if let Err(NodeError::Stranger(_)) = self.probe(cluster, node).await {
+                return None;
+            }
+            let gone = self.detach(node, rest).await;
+            gone.err().map(|error| Unreached::new(node, error))
+        });
+        join_all(gone).await.into_iter().flatten().collect()
+    }
+
+    /// Detaches one removed node; `rest` is its cluster without it.
+    pub(crate) async fn detach(&self, node: &Node, rest: &Desired) -> Result<(), ShardsError> {
+        let gone = async {
+            let (engine, access) = self.reach(&rest.cluster, node)?;
+            if node.is_volatile {
+                engine.persist_topology(&access, true).await?;
+            }
+            engine.detach(&access, &node.id, &rest.topology).await
+        };
+        gone.await.map_err(ShardsError::node(&node.addr))
+    }
+
+    /// Undoes what Portolan has set for the time being at the nodes of a cluster that it no longer manages.
+    pub(crate) async fn let_go(&self, cluster: &Cluster) {
+        let desired = &Desired::new(cluster.clone(), vec![]);
+        let undone = cluster.nodes().map(|(_, node)| async move {
+            let probe = self.probe(cluster, node).await?;
+            let (engine, access) = self.reach(cluster, node)?;
+            if node.is_volatile {
+                engine.persist_topology(&access, true).await?;
+            }
+            match probe.is_held {
+                true => engine.release(&access, &desired.topology).await,
+                false => Ok(()),
+            }
+        });
+        for ((_, node), undone) in cluster.nodes().zip(join_all(undone).await) {
+            if let Err(error) = undone {
+                tracing::warn!(addr = %node.addr, %error, "could not check a node of a deleted cluster");
+            }
+        }
+    }
+}
+
+/// Records that a node keeps writes of its own.
+fn mark(cluster: &mut Cluster, id: &NodeId, strayed: Strayed) {
+    cluster.change_node(id, |node| {
+        (node.needs_resync, node.strayed_at) = (true, strayed.sequence);
+    });
+}

@@ -1,0 +1,174 @@
+//! Manual failover from a Kvrocks master that answers: see [`Handover`](crate::model::Handover).
+
+use portolan_engine::{Arrival, NodeError, Probe, Standing};
+
+use super::Push;
+use super::failover::Failover;
+use crate::control::complete_handover;
+use crate::error::ShardsError;
+use crate::events::EventKind;
+use crate::model::{Cluster, Node};
+
+impl Failover<'_> {
+    /// `before` is the master's probe. A master that can pause is paused as well, so that its clients wait instead
+    /// of being sent back and forth.
+    pub(super) async fn hand_over(self, before: &Probe) -> Result<Push, ShardsError> {
+        let Self {
+            place,
+            master,
+            replica,
+            request,
+            ..
+        } = self;
+        let nodes = &self.shards.nodes;
+        let can_fence = self.shards.store.is_upgraded();
+        let access = nodes.secrets.access(master)?;
+        let engine = nodes.engines.of(self.cluster.engine);
+        let is_paused = match engine.pause(&access, request.pause_timeout()).await {
+            Ok(()) => true,
+            Err(NodeError::TooOld(_)) if can_fence || request.force => false,
+            Err(NodeError::TooOld(reason)) => {
+                return Err(ShardsError::Conflict(format!(
+                    "{} {reason}; Portolan fences such a master once all members are upgraded; with \"force\": \
+                     true, writes that it acknowledges while {} takes over can be lost",
+                    master.addr, replica.addr
+                )));
+            }
+            Err(error) => return Err(ShardsError::node(&master.addr)(error)),
+        };
+        let switched = async {
+            let after = match can_fence {
+                true => self.fence_and_switch(before).await?,
+                false => self.switch_unfenced().await?,
+            };
+            // The successor first: the old master sends its clients there.
+            let first = nodes
+                .push_to(place, &after, false, |it| it.id == replica.id)
+                .await;
+            let second = nodes
+                .push_to(place, &after, false, |it| it.id == master.id)
+                .await;
+            Ok::<_, ShardsError>((after, first.and(second)))
+        };
+        let switched = switched.await;
+        if is_paused && let Err(error) = engine.resume(&access).await {
+            tracing::warn!(addr = %master.addr, %error, "could not resume writes; the pause ends by itself");
+        }
+        let (after, pushed) = switched?;
+        let is_other = |node: &Node| node.id != master.id && node.id != replica.id;
+        Ok(pushed.and(nodes.push_to(place, &after, false, is_other).await))
+    }
+
+    async fn switch_unfenced(self) -> Result<Cluster, ShardsError> {
+        let (ours, theirs) = self
+            .wait_until(|ours, theirs| theirs.sequence >= ours.sequence)
+            .await?;
+        let had = (theirs.sequence < ours.sequence).then_some(Some(ours.sequence));
+        self.commit(|cluster| self.promote(cluster, theirs.sequence, had))
+            .await
+    }
+
+    /// Returns the cluster with the new master. After an error, the old one has its slots back.
+    async fn fence_and_switch(self, before: &Probe) -> Result<Cluster, ShardsError> {
+        let Self {
+            place,
+            index,
+            master,
+            ..
+        } = self;
+        let timeout_ms = u64::try_from(self.request.sync_timeout().as_millis()).unwrap_or(u64::MAX);
+        let fenced = self.commit(|cluster| {
+            cluster.begin_handover(index, &self.replica.id, timeout_ms, "as requested".into());
+            Ok(vec![])
+        });
+        let fenced = fenced.await?;
+        let waited = self.fence_and_wait(&fenced, before).await;
+        let shard = fenced.shards[index].id;
+        let ended = self.shards.store.update(place, |cluster| {
+            // The leader may have ended it.
+            let is_open =
+                |at: &usize| cluster.shards[*at].handover == fenced.shards[index].handover;
+            let Some(index) = cluster.index_of(shard).filter(is_open) else {
+                return Ok(vec![]);
+            };
+            let (ours, theirs) = match &waited {
+                Ok(probes) => probes,
+                Err(error) => {
+                    cluster.abort_handover(index);
+                    let text = format!(
+                        "{} gets the slots of shard {index} back: {error}",
+                        master.addr
+                    );
+                    return Ok(vec![(EventKind::FailoverRefused, text)]);
+                }
+            };
+            match complete_handover(cluster, index, ours, theirs) {
+                Some(event) => Ok(vec![event]),
+                None if self.request.force_on_timeout => Self { index, ..self }.promote(
+                    cluster,
+                    theirs.sequence,
+                    Some(Some(ours.sequence)),
+                ),
+                None => {
+                    cluster.abort_handover(index);
+                    Ok(vec![])
+                }
+            }
+        });
+        let after = ended.await?;
+        let now = after
+            .index_of(shard)
+            .and_then(|index| after.shards[index].master());
+        if now.is_some_and(|now| now.id == self.replica.id) {
+            return Ok(after);
+        }
+        self.shards
+            .nodes
+            .push_to(place, &after, false, |it| it.id == master.id)
+            .await;
+        Err(waited.err().unwrap_or_else(|| self.overtaken()))
+    }
+
+    /// Returns the last probes of the master and the replica.
+    async fn fence_and_wait(
+        self,
+        fenced: &Cluster,
+        before: &Probe,
+    ) -> Result<(Probe, Probe), ShardsError> {
+        let nodes = &self.shards.nodes;
+        let desired = nodes.desired(self.place, fenced).await;
+        // A master whose disk is full takes a topology and may answer with an error. Its probe shows the fence.
+        let pushed = nodes.push(self.place, &desired, self.master, false).await;
+        self.end_import(fenced).await?;
+        let is_fenced =
+            |ours: &Probe| matches!(ours.standing, Standing::At(at) if at >= fenced.version);
+        let waited =
+            self.wait_until(|ours, theirs| !is_fenced(ours) || theirs.sequence >= ours.sequence);
+        let (ours, theirs) = waited.await?;
+        if ours.process != before.process {
+            return Err(self.overtaken());
+        }
+        if !is_fenced(&ours) {
+            pushed?;
+        }
+        Ok((ours, theirs))
+    }
+
+    /// A fenced master would still complete an import, and take writes to its slots.
+    async fn end_import(self, cluster: &Cluster) -> Result<(), ShardsError> {
+        let nodes = &self.shards.nodes;
+        let engine = nodes.engines.of(cluster.engine);
+        for job in self.shards.store.under_way(self.place).await {
+            let ends = job.ends(cluster).filter(|(_, to)| *to == self.index);
+            let Some(source) = ends.and_then(|(from, _)| cluster.shards[from].master()) else {
+                continue;
+            };
+            let transfer = nodes.transfer(&job, job.slots, source, self.master)?;
+            let failed = || ShardsError::node(&self.master.addr);
+            if engine.arrival(&transfer).await.map_err(failed())? == Arrival::Open {
+                engine.abort_import(&transfer).await.map_err(failed())?;
+            }
+        }
+        Ok(())
+    }
+}
