@@ -1,0 +1,102 @@
+//! Whatever happens to its nodes, a cluster keeps the writes that it acknowledged, or an event counts them.
+//!
+//! A seed is a schedule of incidents ([`plan`]), played on a new cluster of real servers under three real
+//! members ([`testbed`]). Writers note what was acknowledged, by which node and when ([`writers`]). After each
+//! incident ([`incidents`]) the cluster must become whole without an operator, and all writes are read back
+//! ([`audit`]). The [`oracle`] decides about those that are missing.
+//!
+//! Without `PORTOLAN_FAULTS_SECONDS`, one short schedule is played, which has each kind of fault once.
+
+#![allow(
+    clippy::expect_used,
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "helpers of tests fail like tests"
+)]
+
+mod audit;
+mod damage;
+mod incidents;
+mod oracle;
+mod plan;
+mod tally;
+mod testbed;
+mod writers;
+
+use std::env;
+use std::time::{Duration, Instant};
+
+use plan::{Fault, Schedule};
+use portolan_tests::{Flavour, lacks_kvrocks};
+use tally::Tally;
+use testbed::Testbed;
+use writers::now_ms;
+
+/// The seed of the short schedule, unless `PORTOLAN_FAULTS_SEED` names another.
+const SHORT_SEED: u64 = 1;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn kvrocks_keeps_what_it_acknowledged_or_an_event_counts_it() {
+    if lacks_kvrocks() {
+        return;
+    }
+    run(Flavour::Kvrocks).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn valkey_keeps_what_it_acknowledged_or_an_event_counts_it() {
+    run(Flavour::Valkey9).await;
+}
+
+async fn run(flavour: Flavour) {
+    let seed = number_in("PORTOLAN_FAULTS_SEED");
+    let mut tally = Tally::default();
+    if let Some(seconds) = number_in("PORTOLAN_FAULTS_SECONDS") {
+        let end = Instant::now() + Duration::from_secs(seconds);
+        let first = seed.unwrap_or(now_ms() / 1_000 % 1_000_000);
+        for seed in first.. {
+            play(flavour, Schedule::long(seed), Some(end), &mut tally).await;
+            if Instant::now() >= end {
+                break;
+            }
+        }
+    } else {
+        let schedule = Schedule::short(seed.unwrap_or(SHORT_SEED));
+        play(flavour, schedule, None, &mut tally).await;
+        assert!(tally.faults.keys().eq(&Fault::ALL), "{tally}");
+        assert!(tally.leader_deaths > 0, "{tally}");
+        assert!(tally.counted > 0, "no count was put to the test: {tally}");
+    }
+    eprintln!("{flavour}: {tally}");
+}
+
+/// Plays a schedule, or as much of it as begins before `end`.
+async fn play(flavour: Flavour, schedule: Schedule, end: Option<Instant>, tally: &mut Tally) {
+    eprintln!("{flavour}: {}", schedule.how_to_replay());
+    let mut testbed = Testbed::start(flavour, schedule.clone()).await;
+    let mut audit = audit::Audit::default();
+    audit.check(&mut testbed, None).await;
+    for incident in schedule.incidents {
+        testbed.note(&incident.to_string());
+        let exposure = incidents::cause(&mut testbed, incident).await;
+        let verdict = audit.check(&mut testbed, exposure.as_ref()).await;
+        if verdict.missing() > 0 {
+            testbed.note(&format!("  {verdict}"));
+        }
+        tally.add(incident, verdict);
+        if end.is_some_and(|end| Instant::now() >= end) {
+            break;
+        }
+    }
+    // What a fault has left behind may do its harm later.
+    testbed.note("no fault");
+    testbed.writers.write_for(Duration::from_secs(1)).await;
+    audit.check(&mut testbed, None).await;
+    tally.acknowledged += audit.acknowledged();
+}
+
+fn number_in(variable: &str) -> Option<u64> {
+    let value = env::var(variable).ok().filter(|value| !value.is_empty())?;
+    let number = value.parse();
+    Some(number.unwrap_or_else(|_| panic!("{variable} must be a number, not {value:?}")))
+}

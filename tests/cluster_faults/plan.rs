@@ -1,0 +1,155 @@
+//! The schedule of a seed: which incidents follow one another.
+
+use std::fmt;
+
+use portolan_tests::Rng;
+
+/// The shards of the cluster.
+pub(crate) const SHARDS: usize = 3;
+
+/// What happens to a shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Fault {
+    /// Its master is killed, and returns with its data after it was replaced.
+    Kill,
+    /// Its master is killed and started at once.
+    Restart,
+    /// The same, without any data.
+    RestartEmpty,
+    /// The same, with an old copy of its data.
+    RestartFromSnapshot,
+    /// The same, without the end of its WAL or append-only file.
+    RestartWithCutLog,
+    /// A replica is killed and started at once, with its data or without.
+    RestartReplica,
+    /// All its nodes are killed. The master returns with an old copy of its data, and the replicas with none.
+    RestartShardWithLess,
+    /// Its master is suspended.
+    Hang,
+    /// No member reaches its master. Clients and other nodes do.
+    CutMembers,
+    /// Its replicas do not reach its master, which is killed when they are far behind.
+    CutReplicasAndKill,
+    /// Neither members nor nodes reach its master.
+    Isolate,
+    /// An operator asks for a failover.
+    Failover,
+    /// An operator moves slots from it to another shard.
+    Migrate,
+    /// The same, and its master is killed and started meanwhile.
+    MigrateAndRestart,
+}
+
+impl Fault {
+    pub(crate) const ALL: [Self; 14] = [
+        Self::Kill,
+        Self::Restart,
+        Self::RestartEmpty,
+        Self::RestartFromSnapshot,
+        Self::RestartWithCutLog,
+        Self::RestartReplica,
+        Self::RestartShardWithLess,
+        Self::Hang,
+        Self::CutMembers,
+        Self::CutReplicasAndKill,
+        Self::Isolate,
+        Self::Failover,
+        Self::Migrate,
+        Self::MigrateAndRestart,
+    ];
+
+    /// Those in which the leader may die. A master that returns with less is not among them: only a leader
+    /// can keep its replicas from copying it.
+    const WITH_LEADER: [Self; 3] = [Self::Kill, Self::Failover, Self::Migrate];
+}
+
+/// One fault, from its beginning until it is taken back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Incident {
+    pub(crate) fault: Fault,
+    pub(crate) shard: usize,
+    /// Whether a hang or an isolation lasts until the master is replaced.
+    pub(crate) is_long: bool,
+    /// Whether the leader is killed in the middle of it.
+    pub(crate) kills_leader: bool,
+    /// The seed of its details: which replica, which slots, how many bytes, at what moment.
+    pub(crate) details: u64,
+}
+
+/// The incidents of a seed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Schedule {
+    pub(crate) seed: u64,
+    is_long: bool,
+    pub(crate) incidents: Vec<Incident>,
+}
+
+impl Schedule {
+    /// Each fault once, none of them long. The leader dies in one.
+    pub(crate) fn short(seed: u64) -> Self {
+        let mut rng = Rng::new(seed);
+        let fatal = pick(&mut rng, &Fault::WITH_LEADER);
+        let faults = Fault::ALL.map(|fault| (fault, fault == fatal));
+        Self::shuffled(seed, false, faults.into(), rng)
+    }
+
+    /// Each fault twice, and once more with the leader's death where that is possible.
+    pub(crate) fn long(seed: u64) -> Self {
+        let plain = Fault::ALL.repeat(2).into_iter().map(|fault| (fault, false));
+        let fatal = Fault::WITH_LEADER.map(|fault| (fault, true));
+        Self::shuffled(seed, true, plain.chain(fatal).collect(), Rng::new(seed))
+    }
+
+    fn shuffled(seed: u64, is_long: bool, mut faults: Vec<(Fault, bool)>, mut rng: Rng) -> Self {
+        let mut incidents = vec![];
+        while !faults.is_empty() {
+            let (fault, kills_leader) = faults.swap_remove(index(&mut rng, faults.len()));
+            let may_last = is_long && matches!(fault, Fault::Hang | Fault::Isolate);
+            incidents.push(Incident {
+                fault,
+                shard: index(&mut rng, SHARDS),
+                is_long: may_last && rng.below(2) == 0,
+                kills_leader,
+                details: rng.below(u64::MAX),
+            });
+        }
+        Self {
+            seed,
+            is_long,
+            incidents,
+        }
+    }
+
+    pub(crate) fn how_to_replay(&self) -> String {
+        let seed = self.seed;
+        let command = match self.is_long {
+            true => format!("make faults PART=clusters SEED={seed}"),
+            false => {
+                format!("PORTOLAN_FAULTS_SEED={seed} cargo test --workspace --test cluster_faults")
+            }
+        };
+        format!("seed {seed}: `{command}` replays its schedule")
+    }
+}
+
+impl fmt::Display for Incident {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} in shard {}", self.fault, self.shard)?;
+        if self.is_long {
+            f.write_str(", until its master is replaced")?;
+        }
+        if self.kills_leader {
+            f.write_str(", and the leader dies")?;
+        }
+        Ok(())
+    }
+}
+
+/// One of `choices`.
+pub(crate) fn pick<T: Copy>(rng: &mut Rng, choices: &[T]) -> T {
+    choices[index(rng, choices.len())]
+}
+
+fn index(rng: &mut Rng, length: usize) -> usize {
+    rng.below(length as u64) as usize
+}
