@@ -31,6 +31,7 @@ mod dns_vendors;
 mod dns_without_leader;
 mod dns_zones_come_and_go;
 mod engine_suite;
+mod incidents;
 mod kv_contract;
 mod kv_errors;
 mod kvrocks;

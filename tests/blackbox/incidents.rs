@@ -1,0 +1,19 @@
+//! Ordinary incidents on real servers. While a living node holds an acknowledged write, its last copy stays; where
+//! replication loses writes, an event counts them; a shard that cannot take writes is trouble.
+//!
+//! Each story is judged by what a client reads back, and then by what the operator is told.
+
+mod scene;
+
+mod candidates;
+mod died_together;
+mod handover;
+mod joining;
+mod less_data;
+mod migration_source;
+mod migration_target;
+mod new_addresses;
+mod refused_writes;
+mod resync;
+mod still_heard;
+mod warnings;

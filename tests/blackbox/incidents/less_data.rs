@@ -1,0 +1,245 @@
+//! A master returns with its identity and less data, before anybody has missed it.
+
+use std::fs;
+use std::time::Duration;
+
+use portolan_tests::{
+    Flavour, RedisOptions, RedisServer, eventually, files, needs_kvrocks, truncate,
+};
+use serde_json::json;
+
+use super::scene::{Scene, assert_counts, brisk, throughout};
+use crate::stage::{CLUSTER, alone, config_set, kvrocks};
+
+const KEYS: usize = 1_000;
+
+/// How the master comes to have less.
+#[derive(Clone, Copy)]
+enum Damage {
+    /// Redis or Valkey keeps nothing on disk but `nodes.conf`.
+    NoPersistence(Flavour),
+    /// Redis or Valkey has a snapshot of half of the keys.
+    OldSnapshot(Flavour),
+    /// The directory `db` of Kvrocks is gone.
+    EmptiedDirectory,
+    /// The end of the write-ahead log of Kvrocks never reached the disk.
+    CutLog,
+}
+
+impl Damage {
+    /// One shard with all keys on both nodes, under a member that probes as seldom as by default.
+    async fn scene(self) -> Scene {
+        let options = match self {
+            Self::NoPersistence(flavour) | Self::OldSnapshot(flavour) => {
+                RedisOptions::new(flavour).with("appendonly", "no")
+            }
+            Self::EmptiedDirectory | Self::CutLog => kvrocks(),
+        };
+        let nodes = RedisServer::start_many(2, &options).await;
+        let mut scene = Scene::of(alone(), nodes, 2).await;
+        scene.write(KEYS / 2).await;
+        if let Self::OldSnapshot(_) = self {
+            assert_eq!(scene.nodes[0].call(&["SAVE"]).await.text(), "OK");
+        }
+        scene.write(KEYS / 2).await;
+        scene.is_copy(1, 0).await;
+        scene.probed().await;
+        scene
+    }
+
+    /// Kills the master and starts it again at once.
+    async fn strike(self, master: &mut RedisServer) {
+        master.kill();
+        let database = master.data().join("db");
+        match self {
+            Self::NoPersistence(_) | Self::OldSnapshot(_) => {
+                // The servers' default, which the harness shortens.
+                master.configure("repl-diskless-sync-delay", "5");
+            }
+            Self::EmptiedDirectory => fs::remove_dir_all(database).unwrap(),
+            Self::CutLog => {
+                let mut logs = files(&database);
+                logs.retain(|file| file.extension().is_some_and(|it| it == "log"));
+                logs.retain(|file| file.parent() == Some(&database));
+                let log = logs.last().unwrap();
+                truncate(log, fs::metadata(log).unwrap().len() / 5);
+            }
+        }
+        master.restart().await;
+    }
+}
+
+async fn the_replica_takes_over_in_time(damage: Damage) {
+    let mut scene = damage.scene().await;
+    damage.strike(&mut scene.nodes[0]).await;
+    scene.is_master(0, 1).await;
+    scene.has_lost_nothing().await;
+    scene.write(100).await;
+    scene.is_copy(0, 1).await;
+    scene.is_calm().await;
+    scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn redis_without_persistence_is_replaced_in_time() {
+    the_replica_takes_over_in_time(Damage::NoPersistence(Flavour::Redis7)).await;
+}
+
+#[tokio::test]
+async fn valkey_without_persistence_is_replaced_in_time() {
+    the_replica_takes_over_in_time(Damage::NoPersistence(Flavour::Valkey9)).await;
+}
+
+#[tokio::test]
+async fn redis_with_an_old_snapshot_is_replaced_in_time() {
+    the_replica_takes_over_in_time(Damage::OldSnapshot(Flavour::Redis7)).await;
+}
+
+#[tokio::test]
+async fn kvrocks_with_an_emptied_directory_is_replaced_in_time() {
+    needs_kvrocks!();
+    the_replica_takes_over_in_time(Damage::EmptiedDirectory).await;
+}
+
+#[tokio::test]
+async fn kvrocks_with_a_cut_log_is_replaced_in_time() {
+    needs_kvrocks!();
+    the_replica_takes_over_in_time(Damage::CutLog).await;
+}
+
+/// The daemon stands still until the replica has copied what is left.
+async fn a_loss_is_trouble_until_it_is_accepted(damage: Damage) {
+    let mut scene = damage.scene().await;
+    scene.daemon().pause();
+    damage.strike(&mut scene.nodes[0]).await;
+    if scene.nodes[0].flavour() != Flavour::Kvrocks {
+        config_set(&scene.nodes[0], "repl-diskless-sync-delay", "0").await;
+    }
+    eventually("the replica has lost keys too", async || {
+        let held = scene.nodes[1].contents().await?.len();
+        (held < KEYS).then_some(()).ok_or("it has all".to_owned())
+    })
+    .await;
+    scene.daemon().resume();
+
+    let trouble = scene.trouble("writes-lost").await;
+    let missing = scene.missing().await;
+    assert_counts(&trouble, missing);
+    assert_counts(&scene.told("writes-lost").await, missing);
+
+    // Neither new writes nor a new leader make the loss go away.
+    scene.write(2 * KEYS).await;
+    scene.group.kill9_all();
+    scene.group.restart_all().await;
+    scene.probed().await;
+    assert_counts(&scene.trouble("writes-lost").await, missing);
+    assert_eq!(scene.count_events("writes-lost").await, 1);
+
+    let (shard, accept) = (format!("{CLUSTER}/shards/0"), json!({"accept_loss": true}));
+    let reply = scene.client().send_json("PATCH", &shard, &accept).await;
+    assert_eq!(reply.status, 200, "{}", reply.complaint());
+    scene.is_calm().await;
+    scene.is_copy(1, 0).await;
+    assert_eq!(scene.missing().await, missing);
+}
+
+#[tokio::test]
+async fn what_valkey_has_lost_with_an_old_snapshot_is_counted() {
+    a_loss_is_trouble_until_it_is_accepted(Damage::OldSnapshot(Flavour::Valkey9)).await;
+}
+
+#[tokio::test]
+async fn what_kvrocks_has_lost_with_its_directory_is_counted() {
+    needs_kvrocks!();
+    a_loss_is_trouble_until_it_is_accepted(Damage::EmptiedDirectory).await;
+}
+
+/// Writes raise the master's sequence above the old one before the leader looks, and its replica follows on.
+#[tokio::test]
+async fn a_cut_log_is_found_though_new_writes_cover_the_gap() {
+    needs_kvrocks!();
+    let mut scene = Damage::CutLog.scene().await;
+    scene.daemon().pause();
+    scene.nodes[1].pause();
+    Damage::CutLog.strike(&mut scene.nodes[0]).await;
+    for n in 0..KEYS / 2 {
+        scene.offer(0, &format!("new:{n}"), "value").await.unwrap();
+    }
+    scene.nodes[1].resume();
+    scene.daemon().resume();
+
+    // Each node has writes that the other lacks, so one of them has to give way.
+    let told = scene.told("writes-lost").await;
+    assert!(scene.missing().await > 0, "{told}");
+}
+
+async fn the_replica_keeps_the_data_for_the_operator(damage: Damage, would_copy_in: Duration) {
+    let mut scene = damage.scene().await;
+    scene.set(json!({"automatic_failover": false})).await;
+    scene.probed().await;
+    damage.strike(&mut scene.nodes[0]).await;
+    throughout(would_copy_in, async || {
+        assert_eq!(scene.nodes[1].keys().await.len(), KEYS);
+    })
+    .await;
+    scene.trouble("writes-lost").await;
+    scene.has_no_event("failover").await;
+
+    let reply = scene.fail_over(0, json!({})).await;
+    assert_eq!(reply.status, 200, "{}", reply.complaint());
+    scene.is_master(0, 1).await;
+    assert_eq!(scene.missing().await, 0);
+    scene.is_copy(0, 1).await;
+    scene.is_calm().await;
+}
+
+#[tokio::test]
+async fn without_automatic_failover_a_redis_replica_keeps_the_data() {
+    let damage = Damage::NoPersistence(Flavour::Redis7);
+    the_replica_keeps_the_data_for_the_operator(damage, Duration::from_secs(8)).await;
+}
+
+#[tokio::test]
+async fn without_automatic_failover_a_kvrocks_replica_keeps_the_data() {
+    needs_kvrocks!();
+    let damage = Damage::EmptiedDirectory;
+    the_replica_keeps_the_data_for_the_operator(damage, Duration::from_secs(3)).await;
+}
+
+/// The master is killed and returns with everything. The nodes have a password, which the replica must still have
+/// afterwards.
+async fn a_harmless_restart_raises_no_alarm(options: RedisOptions) {
+    let nodes = RedisServer::start_many(2, &options.with_password("secret")).await;
+    let mut scene = Scene::of(brisk(), nodes, 2).await;
+    // However long the restart takes, it is no reason for a failover.
+    scene.set(json!({"failover_after": 1_000})).await;
+    scene.write(KEYS).await;
+    scene.is_copy(1, 0).await;
+    scene.probed().await;
+
+    scene.nodes[0].restart().await;
+    scene.write(100).await;
+    scene.is_copy(1, 0).await;
+    scene.probed().await;
+    scene.is_calm().await;
+    scene.has_lost_nothing().await;
+    scene.has_no_event("failover").await;
+    scene.has_no_event("needs-resync").await;
+    assert_eq!(scene.nodes[1].config("masterauth").await, "secret");
+}
+
+#[tokio::test]
+async fn redis_that_returns_with_its_append_only_file_raises_no_alarm() {
+    a_harmless_restart_raises_no_alarm(RedisOptions::new(Flavour::Redis7)).await;
+}
+
+#[tokio::test]
+async fn valkey_that_returns_with_its_append_only_file_raises_no_alarm() {
+    a_harmless_restart_raises_no_alarm(RedisOptions::new(Flavour::Valkey9)).await;
+}
+
+#[tokio::test]
+async fn kvrocks_that_returns_intact_raises_no_alarm() {
+    needs_kvrocks!();
+    a_harmless_restart_raises_no_alarm(kvrocks().with("use-rsid-psync", "yes")).await;
+}

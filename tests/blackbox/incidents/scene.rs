@@ -1,0 +1,284 @@
+//! A managed cluster of real servers, with the writes that it has acknowledged.
+
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use portolan_tests::{
+    ClusterClient, ClusterLoad, Network, Process, RedisOptions, RedisServer, Reply, Setup,
+    eventually,
+};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::stage::{CLUSTER, RealStage, alone, kvrocks};
+
+/// Between two looks at whole nodes, which keep a debug build busy.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// One member that probes four times a second, for stories in which the interval plays no part.
+pub(super) fn brisk() -> Setup {
+    Setup {
+        config: "[shards]\nprobe_interval_ms = 250\n".to_owned(),
+        ..alone()
+    }
+}
+
+/// Stories name nodes by their place in `nodes`: shard by shard, the first master before its replicas.
+pub(super) struct Scene {
+    stage: RealStage,
+    acknowledged: BTreeMap<String, String>,
+}
+
+impl Deref for Scene {
+    type Target = RealStage;
+
+    fn deref(&self) -> &RealStage {
+        &self.stage
+    }
+}
+
+impl DerefMut for Scene {
+    fn deref_mut(&mut self) -> &mut RealStage {
+        &mut self.stage
+    }
+}
+
+impl Scene {
+    /// A [`brisk`] member with shards of this many nodes each.
+    pub(super) async fn new(options: &RedisOptions, shards: usize, per_shard: usize) -> Self {
+        let nodes = RedisServer::start_many(shards * per_shard, options).await;
+        Self::of(brisk(), nodes, per_shard).await
+    }
+
+    /// One shard of Kvrocks: its master on host 1 of a network, its replica on host 2.
+    pub(super) async fn apart(setup: Setup, network: &Arc<Network>) -> Self {
+        let nodes = RedisServer::start_on(network, 1..3, &kvrocks()).await;
+        Self::of(setup, nodes, 2).await
+    }
+
+    /// A cluster of these servers, in which each replica can take over.
+    pub(super) async fn of(setup: Setup, nodes: Vec<RedisServer>, per_shard: usize) -> Self {
+        let stage = RealStage::of(setup, nodes, per_shard).await;
+        stage.all_up().await;
+        Self {
+            stage,
+            acknowledged: BTreeMap::new(),
+        }
+    }
+
+    fn cluster_client(&self) -> ClusterClient {
+        let password = self.nodes[0].options().password.as_deref();
+        ClusterClient::new(&self.seeds(), password)
+    }
+
+    /// Writes so many new keys.
+    pub(super) async fn write(&mut self, count: usize) {
+        let first = self.acknowledged.len();
+        let pairs = (first..first + count).map(|n| (format!("key:{n}"), format!("value {n}")));
+        let pairs: Vec<_> = pairs.collect();
+        let mut client = self.cluster_client();
+        client.pipeline_set(pairs.clone()).await.unwrap();
+        self.acknowledged.extend(pairs);
+    }
+
+    /// Sends a write to one node, and notes it if the node acknowledges it.
+    pub(super) async fn offer(
+        &mut self,
+        node: usize,
+        key: &str,
+        value: &str,
+    ) -> Result<(), String> {
+        let reply = self.nodes[node].call(&["SET", key, value]).await;
+        if let Some(error) = reply.error() {
+            return Err(error.to_owned());
+        }
+        self.acknowledged.insert(key.to_owned(), value.to_owned());
+        Ok(())
+    }
+
+    /// How many acknowledged writes a client cannot read back.
+    pub(super) async fn missing(&self) -> usize {
+        let mut client = self.cluster_client();
+        let mut missing = 0;
+        for (key, value) in &self.acknowledged {
+            let found = client.get(key).await.unwrap();
+            missing += usize::from(found.as_ref() != Some(value));
+        }
+        missing
+    }
+
+    /// Every acknowledged write is there, and nothing says otherwise.
+    pub(super) async fn has_lost_nothing(&self) {
+        let (missing, all) = (self.missing().await, self.acknowledged.len());
+        let story = self.story().await;
+        assert_eq!(missing, 0, "of {all} writes are missing\n{story}");
+        self.has_no_event("writes-lost").await;
+        assert_eq!(self.troubles("writes-lost").await, [""; 0], "{story}");
+    }
+
+    /// Four writers of new keys, each with this time between its writes.
+    pub(super) async fn load(&self, interval: Duration) -> ClusterLoad {
+        let load = ClusterLoad::start_distinct(&self.seeds(), None, 4, interval);
+        load.goes_on_for(100).await;
+        load
+    }
+
+    /// The writers are served, and have lost nothing.
+    pub(super) async fn has_served(&self, load: ClusterLoad) {
+        load.goes_on_for(100).await;
+        let report = load.stop().await;
+        let losses = report.verify(&self.seeds(), None).await;
+        assert!(
+            losses.is_empty(),
+            "{} of {} writes are lost and {} wrong\n{}",
+            losses.lost.len(),
+            report.acknowledged,
+            losses.wrong.len(),
+            self.story().await
+        );
+        self.has_lost_nothing().await;
+    }
+
+    /// Waits until a replica follows a master, and holds the same keys and values.
+    pub(super) async fn is_copy(&self, replica: usize, master: usize) {
+        let (replica, master) = (&self.nodes[replica], &self.nodes[master]);
+        self.until("the replica is a copy of its master", async || {
+            let follows = replica.follows().await;
+            if follows != Some(master.addr()) {
+                return Err(format!("{} follows {follows:?}", replica.addr()));
+            }
+            let (copy, original) = (replica.contents().await?, master.contents().await?);
+            let sizes = format!(
+                "they differ, with {} and {} keys",
+                copy.len(),
+                original.len()
+            );
+            (copy == original).then_some(()).ok_or(sizes)
+        })
+        .await;
+    }
+
+    /// Waits until a node is a shard's master, in the store and in fact.
+    pub(super) async fn is_master(&self, shard: usize, node: usize) {
+        self.master_becomes(shard, &self.nodes[node]).await;
+    }
+
+    /// The process of the only member.
+    pub(super) fn daemon(&self) -> &Process {
+        self.group.members[0].running()
+    }
+
+    /// Replaces the cluster's settings.
+    pub(super) async fn set(&self, settings: Value) {
+        let path = format!("{CLUSTER}/settings");
+        let reply = self.client().put(&path, &settings).await;
+        assert_eq!(reply.status, 200, "{}", reply.complaint());
+    }
+
+    /// Requests a failover.
+    pub(super) async fn fail_over(&self, shard: usize, body: Value) -> Reply {
+        let path = format!("{CLUSTER}/shards/{shard}/failover");
+        self.client().post(&path, &body).await
+    }
+
+    /// A node as the API shows it, with its status.
+    pub(super) async fn shown(&self, node: usize) -> Value {
+        let addr = json!(self.nodes[node].addr());
+        let mut nodes = self.statuses().await.unwrap().into_iter();
+        nodes.find(|node| node["addr"] == addr).unwrap()
+    }
+
+    async fn all_troubles(&self) -> Vec<Value> {
+        let status = self.client().get("/api/v1/status").await.json();
+        status["troubles"].as_array().unwrap().clone()
+    }
+
+    /// The messages of the troubles of this kind.
+    pub(super) async fn troubles(&self, kind: &str) -> Vec<String> {
+        let all = self.all_troubles().await;
+        let troubles = all.iter().filter(|trouble| trouble["kind"] == kind);
+        troubles.map(|trouble| text(&trouble["message"])).collect()
+    }
+
+    /// Waits for a trouble of this kind; its message.
+    pub(super) async fn trouble(&self, kind: &str) -> String {
+        self.until(&format!("there is the trouble {kind}"), async || {
+            let found = self.troubles(kind).await.pop();
+            found.ok_or_else(|| "there is none".to_owned())
+        })
+        .await
+    }
+
+    /// Waits until there is no trouble.
+    pub(super) async fn is_calm(&self) {
+        self.until("there is no trouble", async || {
+            match self.all_troubles().await {
+                troubles if troubles.is_empty() => Ok(()),
+                troubles => Err(json!(troubles).to_string()),
+            }
+        })
+        .await;
+    }
+
+    /// Waits for an event of this kind; the text of the newest.
+    pub(super) async fn told(&self, kind: &str) -> String {
+        text(&self.event(kind).await["text"])
+    }
+
+    pub(super) async fn has_no_event(&self, kind: &str) {
+        let count = self.count_events(kind).await;
+        assert_eq!(count, 0, "events {kind}\n{}", self.story().await);
+    }
+
+    /// All events, a line each.
+    pub(super) async fn story(&self) -> String {
+        let events = self.events().await.unwrap_or_default();
+        let line =
+            |event: &Value| format!("{} {} {}\n", event["at_ms"], event["kind"], event["text"]);
+        events.iter().map(line).collect()
+    }
+
+    /// [`eventually`], with the events in its complaint.
+    pub(super) async fn until<T>(
+        &self,
+        what: &str,
+        mut check: impl AsyncFnMut() -> Result<T, String>,
+    ) -> T {
+        eventually(what, async || match check().await {
+            Ok(value) => Ok(value),
+            Err(objection) => {
+                sleep(PAUSE).await;
+                Err(format!("{objection}\n{}", self.story().await))
+            }
+        })
+        .await
+    }
+}
+
+/// Repeats the assertions of `check` for this long: what must not happen has no condition to wait for.
+pub(super) async fn throughout(time: Duration, mut check: impl AsyncFnMut()) {
+    let start = Instant::now();
+    while start.elapsed() < time {
+        sleep(PAUSE * 2).await;
+        check().await;
+    }
+}
+
+/// The text counts so many missing writes, in any unit. Servers count a few entries of their own as writes.
+pub(super) fn assert_counts(text: &str, missing: usize) {
+    let bounds = ["has lost at least ", "has lost up to "];
+    let counted = bounds.iter().find_map(|bound| text.split_once(bound));
+    let (_, counted) = counted.unwrap_or_else(|| panic!("no count in {text:?}"));
+    let (count, unit) = counted.split_once(' ').unwrap();
+    let count: usize = count.parse().unwrap();
+    assert!(missing > 0, "nothing is missing, but: {text}");
+    assert!(count >= missing, "{missing} are missing, but: {text}");
+    let is_exact = unit.starts_with("bytes") || count <= missing + 3;
+    assert!(is_exact, "only {missing} are missing, but: {text}");
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap().to_owned()
+}
