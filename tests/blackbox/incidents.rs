@@ -8,6 +8,7 @@ mod scene;
 mod candidates;
 mod died_together;
 mod handover;
+mod harmless_restart;
 mod joining;
 mod less_data;
 mod migration_source;

@@ -8,7 +8,7 @@ use portolan_tests::{
 };
 use serde_json::json;
 
-use super::scene::{Scene, assert_counts, brisk, throughout};
+use super::scene::{Scene, assert_counts, throughout};
 use crate::stage::{CLUSTER, alone, config_set, kvrocks};
 
 const KEYS: usize = 1_000;
@@ -206,40 +206,58 @@ async fn without_automatic_failover_a_kvrocks_replica_keeps_the_data() {
     the_replica_keeps_the_data_for_the_operator(damage, Duration::from_secs(3)).await;
 }
 
-/// The master is killed and returns with everything. The nodes have a password, which the replica must still have
-/// afterwards.
-async fn a_harmless_restart_raises_no_alarm(options: RedisOptions) {
-    let nodes = RedisServer::start_many(2, &options.with_password("secret")).await;
-    let mut scene = Scene::of(brisk(), nodes, 2).await;
-    // However long the restart takes, it is no reason for a failover.
-    scene.set(json!({"failover_after": 1_000})).await;
-    scene.write(KEYS).await;
-    scene.is_copy(1, 0).await;
-    scene.probed().await;
-
-    scene.nodes[0].restart().await;
-    scene.write(100).await;
-    scene.is_copy(1, 0).await;
-    scene.probed().await;
-    scene.is_calm().await;
-    scene.has_lost_nothing().await;
-    scene.has_no_event("failover").await;
-    scene.has_no_event("needs-resync").await;
-    assert_eq!(scene.nodes[1].config("masterauth").await, "secret");
+/// Clients go on writing, also to the master that has returned. Whatever they miss afterwards is counted.
+async fn the_old_keys_are_saved_under_load(damage: Damage) {
+    let mut scene = damage.scene().await;
+    let load = scene.load(Duration::from_millis(20)).await;
+    damage.strike(&mut scene.nodes[0]).await;
+    scene.is_master(0, 1).await;
+    load.goes_on_for(100).await;
+    let report = load.stop().await;
+    assert_eq!(scene.missing().await, 0);
+    scene.is_copy(0, 1).await;
+    // Each writer may have had one write on its way to the replica at the kill, which no node can tell of.
+    let lost = report.verify(&scene.seeds(), None).await.lost.len();
+    let is_counted = scene.count_events("writes-lost").await > 0;
+    assert!(
+        lost <= 4 || is_counted,
+        "{lost} lost\n{}",
+        scene.story().await
+    );
 }
 
 #[tokio::test]
-async fn redis_that_returns_with_its_append_only_file_raises_no_alarm() {
-    a_harmless_restart_raises_no_alarm(RedisOptions::new(Flavour::Redis7)).await;
-}
-
-#[tokio::test]
-async fn valkey_that_returns_with_its_append_only_file_raises_no_alarm() {
-    a_harmless_restart_raises_no_alarm(RedisOptions::new(Flavour::Valkey9)).await;
-}
-
-#[tokio::test]
-async fn kvrocks_that_returns_intact_raises_no_alarm() {
+async fn kvrocks_with_an_emptied_directory_is_replaced_under_load() {
     needs_kvrocks!();
-    a_harmless_restart_raises_no_alarm(kvrocks().with("use-rsid-psync", "yes")).await;
+    the_old_keys_are_saved_under_load(Damage::EmptiedDirectory).await;
+}
+
+#[tokio::test]
+async fn a_master_without_a_replica_that_returns_empty_is_counted() {
+    let damage = Damage::NoPersistence(Flavour::Redis7);
+    let forgetful = RedisOptions::new(Flavour::Redis7).with("appendonly", "no");
+    let mut scene = Scene::new(&forgetful, 1, 1).await;
+    scene.write(KEYS).await;
+    scene.probed().await;
+    damage.strike(&mut scene.nodes[0]).await;
+    assert_counts(&scene.trouble("writes-lost").await, KEYS);
+    assert_eq!(scene.missing().await, KEYS);
+}
+
+/// The other masters have to vote for the replica, or to accept it without a vote.
+#[tokio::test]
+async fn one_of_three_redis_shards_is_saved_twice_in_a_row() {
+    let damage = Damage::NoPersistence(Flavour::Redis7);
+    let forgetful = RedisOptions::new(Flavour::Redis7).with("appendonly", "no");
+    let mut scene = Scene::new(&forgetful, 3, 2).await;
+    for (master, replica) in [(0, 1), (1, 0)] {
+        scene.write(KEYS / 2).await;
+        scene.is_copy(replica, master).await;
+        scene.all_up().await;
+        scene.probed().await;
+        damage.strike(&mut scene.nodes[master]).await;
+        scene.is_master(0, replica).await;
+        scene.is_copy(master, replica).await;
+        scene.has_lost_nothing().await;
+    }
 }

@@ -91,6 +91,29 @@ async fn a_source_that_restarts_after_the_last_key_loses_no_write() {
     scene.is_calm().await;
 }
 
+/// Neither end remembers that the keys have arrived, and only the target has the writes that it took since.
+#[tokio::test]
+async fn writes_at_the_target_are_kept_or_counted_when_both_ends_restart() {
+    needs_kvrocks!();
+    let (mut scene, id) = migrating(&slow_to_migrate(), 1).await;
+    arrives_unnoticed(&scene).await;
+    assert_eq!(offer_writes(&mut scene, 1, "at the target").await, 20);
+    scene.nodes[0].configure("migrate-speed", "0");
+    for node in &mut scene.nodes {
+        node.restart().await;
+    }
+    scene.daemon().resume();
+
+    scene.job_is(id, "done").await;
+    let missing = scene.missing().await;
+    let is_counted = scene.count_events("writes-lost").await > 0;
+    assert!(
+        missing == 0 || is_counted,
+        "{missing} lost\n{}",
+        scene.story().await
+    );
+}
+
 #[tokio::test]
 async fn a_source_that_restarts_before_the_last_key_sends_again() {
     needs_kvrocks!();

@@ -8,7 +8,7 @@ use nix::sys::signal::{SigSet, Signal};
 use portolan_tests::{Disk, Flavour, RedisOptions, RedisServer, eventually, needs_kvrocks};
 
 use super::scene::{Scene, brisk};
-use crate::stage::kvrocks;
+use crate::stage::{config_set, kvrocks};
 
 /// RocksDB resumes writes by itself only with much free space.
 const DISK_BYTES: u64 = 256 << 20;
@@ -151,5 +151,18 @@ async fn kvrocks_on_a_full_disk_is_trouble_until_there_is_room() {
     let scene = on_a_full_disk(&disk, 0).await;
     is_trouble(&scene).await;
     disk.make_room();
+    has_recovered(scene).await;
+}
+
+/// A replica has the same limit, so a failover would not help.
+#[tokio::test]
+async fn valkey_at_its_memory_limit_is_trouble_and_stays() {
+    let mut scene = shard(RedisOptions::new(Flavour::Valkey9), 1).await;
+    config_set(&scene.nodes[0], "maxmemory", "1").await;
+    write_until_refused(&mut scene, "OOM").await;
+    is_trouble(&scene).await;
+    scene.event("failover-refused").await;
+    config_set(&scene.nodes[0], "maxmemory", "0").await;
+    scene.has_no_event("failover").await;
     has_recovered(scene).await;
 }

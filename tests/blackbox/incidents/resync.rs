@@ -16,8 +16,8 @@ const NEW: usize = 1;
 /// How many writes only the old master has.
 const LOST: usize = 30;
 
-/// Returns when the old master is back and marked.
-async fn strayed() -> Scene {
+/// Returns when the replica has taken over and gone on, and the old master is still down.
+async fn replaced() -> Scene {
     let mut scene = Scene::new(&kvrocks(), 1, 2).await;
     scene.write(100).await;
     scene.is_copy(NEW, OLD).await;
@@ -36,6 +36,12 @@ async fn strayed() -> Scene {
     scene.daemon().resume();
     scene.is_master(0, NEW).await;
     scene.write(2 * LOST).await;
+    scene
+}
+
+/// Returns when the old master is back and marked.
+async fn strayed() -> Scene {
+    let mut scene = replaced().await;
     scene.nodes[OLD].restart().await;
     scene.event("needs-resync").await;
     scene
@@ -97,9 +103,13 @@ async fn the_mark_of_a_node_that_was_emptied_by_hand_clears_under_writes() {
 #[tokio::test]
 async fn a_marked_replica_is_not_said_to_be_deaf() {
     needs_kvrocks!();
-    let scene = strayed().await;
-    // Without probes nothing repairs it.
+    let mut scene = replaced().await;
+    // A new leader with this interval probes once, so nothing repairs the node afterwards.
     scene.set(json!({"probe_interval_ms": 600_000})).await;
+    scene.group.kill9_all();
+    scene.nodes[OLD].restart().await;
+    scene.group.restart_all().await;
+    scene.event("needs-resync").await;
     scene
         .until("the old master is linked", async || {
             let node = scene.shown(OLD).await;

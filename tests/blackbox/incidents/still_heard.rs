@@ -15,15 +15,20 @@ const LONG_SCRIPT: &str = "
     while now() < start + 6 do end
     return redis.call('SET', KEYS[1], 'done')";
 
-#[tokio::test]
-async fn a_master_that_only_the_members_cannot_reach_stays() {
-    needs_kvrocks!();
+/// The member runs on host 0, the master on host 1.
+async fn with_member_apart() -> (Scene, Arc<Network>) {
     let network = Arc::new(Network::new(3));
     let on_host_0 = Setup {
         network: Some(network.clone()),
         ..brisk()
     };
-    let scene = Scene::apart(on_host_0, &network).await;
+    (Scene::apart(on_host_0, &network).await, network)
+}
+
+#[tokio::test]
+async fn a_master_that_only_the_members_cannot_reach_stays() {
+    needs_kvrocks!();
+    let (scene, network) = with_member_apart().await;
     let load = scene.load(Duration::from_millis(20)).await;
     network.cut(0, 1);
     scene.event("node-down").await;
@@ -57,17 +62,18 @@ async fn a_master_that_runs_a_long_script_stays() {
     scene.has_lost_nothing().await;
 }
 
-/// The replica's link stays open, and nothing comes through it.
+/// No write arrives at the replica, so the master may be cut off from its clients, too.
 #[tokio::test]
-async fn a_master_that_hangs_for_good_is_replaced_in_the_end() {
+async fn an_idle_master_that_only_its_replica_hears_is_replaced_in_the_end() {
     needs_kvrocks!();
-    let mut scene = Scene::new(&kvrocks(), 1, 2).await;
+    let (mut scene, network) = with_member_apart().await;
     scene.write(100).await;
-    scene.is_copy(1, 0).await;
-    scene.nodes[0].pause();
+    network.cut(0, 1);
+    scene.event("node-down").await;
+    scene.has_no_event("failover").await;
     scene.is_master(0, 1).await;
     scene.event("failover-refused").await;
-    scene.nodes[0].resume();
+    network.mend(0, 1);
     scene.is_copy(0, 1).await;
     scene.has_lost_nothing().await;
 }
