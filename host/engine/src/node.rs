@@ -147,6 +147,8 @@ pub struct Lineage {
     pub keys: u64,
     /// Whether it appends each write to a file. That file does not name its history.
     pub is_logged: bool,
+    /// The size of that file, unless it is about to be rewritten. It only grows otherwise.
+    pub log_bytes: Option<u64>,
     /// How many writes its last snapshot lacks.
     pub unsaved: u64,
 }

@@ -80,6 +80,8 @@ fn lineage(info: &str) -> Option<Lineage> {
         parent: parent.map(|(id, own)| (id.to_owned(), own.saturating_sub(1))),
         keys: keys.sum(),
         is_logged: field(info, "aof_enabled") == Some("1"),
+        log_bytes: number(info, "aof_current_size")
+            .filter(|_| field(info, "aof_rewrite_in_progress") == Some("0")),
         unsaved: number(info, "rdb_changes_since_last_save").unwrap_or(0),
     })
 }

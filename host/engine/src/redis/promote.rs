@@ -1,11 +1,15 @@
 //! Makes a replica the master.
+//!
+//! The other masters are not asked to vote: a majority of Portolan's voters has decided. They vote for a shard only
+//! once in twice their `cluster-node-timeout`, and for one shard per epoch. And Redis 7 counts the votes of its last
+//! election again, becomes the master under its old epoch, and loses to the old master a moment later.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
 use super::view::View;
-use super::{LOOK_AGAIN, Redis, stranger};
+use super::{Redis, stranger};
 use crate::engine::Engine;
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Access, NodeError, Probe};
@@ -17,11 +21,11 @@ pub(super) const PING: Duration = Duration::from_millis(500);
 const HAND_OVER: Duration = Duration::from_secs(4);
 /// How long the old master's writes are paused at most: until it has heard that it is replaced.
 const PAUSE: Duration = Duration::from_secs(10);
-/// How long the other masters may take to vote. They do not if they have voted for this shard within twice their
-/// `cluster-node-timeout`, or for another shard in the same epoch.
-const VOTE: Duration = Duration::from_millis(400);
 /// How long a replica may take to become the master without votes.
 const TAKE_OVER: Duration = Duration::from_secs(1);
+
+/// The pause between two looks while clients wait.
+const WHILE_PAUSED: Duration = Duration::from_millis(10);
 
 /// Which server answers at a node's address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,8 +40,7 @@ enum Presence {
 
 impl Redis {
     /// Makes a replica the master in place of its own master. `is_decided` says that Portolan has chosen this
-    /// node. Then the old master hands over if it can be reached. If it cannot, the other masters vote, and
-    /// if they have no majority either, the replica takes over without votes.
+    /// node. Then the old master, if it can be reached, is paused until the replica has all of its writes.
     ///
     /// Without `is_decided`, this node was the master until the nodes replaced it. It stays a replica as long
     /// as the master that they chose is up, because the nodes' decision is newer than Portolan's.
@@ -50,7 +53,7 @@ impl Redis {
         let old = view.me().master.as_ref().and_then(|id| view.get(id));
         // If the old master no longer has an address, another server runs there.
         let Some((old, addr)) = old.and_then(|old| Some((old, old.addr.as_ref()?))) else {
-            return self.elect(node, view, old.map(|old| &old.id)).await;
+            return self.seize(node).await;
         };
         if old.is_there() && !is_decided {
             return Err(replaced_by(addr));
@@ -64,7 +67,7 @@ impl Redis {
                      failed"
                 )))
             }
-            Presence::Silent | Presence::Another => self.elect(node, view, Some(&old.id)).await,
+            Presence::Silent | Presence::Another => self.seize(node).await,
         }
     }
 
@@ -88,10 +91,11 @@ impl Redis {
         if !ours.is_linked && !theirs.is_ok_and(|theirs| shares_history(&ours, &theirs)) {
             return self.seize(node).await;
         }
-        if self.fail_over(node, &[], VOTE).await? {
-            return Ok(Pushed::Changed);
+        match self.pause(old, PAUSE).await {
+            // This user may not pause clients. The master does that by itself for an election.
+            Err(NodeError::Refused(_)) => return self.fail_over(node, &[], HAND_OVER).await,
+            paused => paused?,
         }
-        self.pause(old, PAUSE).await?;
         if let Err(error) = self.catches_up(node, old).await {
             // The pause ends by itself, too.
             let _ = self.resume(old).await;
@@ -119,47 +123,32 @@ impl Redis {
                     HAND_OVER.as_secs()
                 )));
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(WHILE_PAUSED).await;
         }
     }
 
-    /// Replaces a master that is gone: by the other masters' votes if they come quickly.
-    async fn elect(
-        &self,
-        node: &Access,
-        view: &View,
-        old: Option<&NodeId>,
-    ) -> Result<Pushed, NodeError> {
-        if view.can_vote(old) && self.fail_over(node, &["FORCE"], VOTE).await? {
-            return Ok(Pushed::Changed);
-        }
-        self.seize(node).await
-    }
-
-    /// Makes a replica the master without anybody's consent.
+    /// Makes a replica the master under a new epoch, without anybody's consent.
     pub(super) async fn seize(&self, node: &Access) -> Result<Pushed, NodeError> {
-        match self.fail_over(node, &["TAKEOVER"], TAKE_OVER).await? {
-            true => Ok(Pushed::Changed),
-            false => Err(NodeError::Refused(
-                "it did not become the master, although it was told to take over".into(),
-            )),
-        }
+        self.fail_over(node, &["TAKEOVER"], TAKE_OVER).await
     }
 
-    /// Sends `CLUSTER FAILOVER`, and returns whether the node is the master within `time`.
+    /// Sends `CLUSTER FAILOVER`, and waits until the node is the master.
     async fn fail_over(
         &self,
         node: &Access,
         how: &[&str],
         time: Duration,
-    ) -> Result<bool, NodeError> {
+    ) -> Result<Pushed, NodeError> {
         let words = [&["CLUSTER", "FAILOVER"], how].concat();
-        match self.tell(node, &words).await {
-            // It may have become the master just now, or take its master for failed.
-            Ok(()) | Err(NodeError::Refused(_)) => {}
-            Err(error) => return Err(error),
+        // It refuses if it has become the master just now.
+        let told = self.tell(node, &words).await;
+        if self.has_role_within(node, Role::Master, time).await? {
+            return Ok(Pushed::Changed);
         }
-        self.has_role_within(node, Role::Master, time).await
+        told?;
+        Err(NodeError::Refused(
+            "it did not become the master, although it was told to take over".into(),
+        ))
     }
 
     async fn has_role_within(
@@ -176,7 +165,7 @@ impl Redis {
             if Instant::now() > deadline {
                 return Ok(false);
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(WHILE_PAUSED).await;
         }
     }
 }

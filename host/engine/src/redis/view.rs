@@ -125,14 +125,6 @@ impl View {
         peers.collect()
     }
 
-    /// Whether the remaining masters can elect a replica of `old`: that takes more than half of all masters
-    /// that serve slots, and `old` cannot vote.
-    pub(super) fn can_vote(&self, old: Option<&NodeId>) -> bool {
-        let masters = || self.entries.iter().filter(|entry| !entry.slots.is_empty());
-        let voters = masters().filter(|entry| Some(&entry.id) != old && entry.is_there());
-        voters.count() > masters().count() / 2
-    }
-
     /// The view as a topology. Nodes without an address count as removed.
     pub(super) fn topology(&self) -> Topology {
         let members = self.entries.iter().filter_map(|entry| {
@@ -253,30 +245,6 @@ mod tests {
             [A.replace('0', "1").parse().unwrap()],
             "without an address it is no member any more"
         );
-    }
-
-    #[test]
-    fn more_than_half_of_the_masters_have_to_be_there_for_a_vote() {
-        let view = |flags: [&str; 3]| {
-            let line = |id: &str, port: u16, flags: &str, slots: &str| {
-                format!("{id} 127.0.0.1:{port}@1 {flags} - 0 0 1 connected {slots}\n")
-            };
-            let text = [
-                line(A, 1, flags[0], "0-5"),
-                line(B, 2, flags[1], "6-9"),
-                line(C, 3, flags[2], "10"),
-            ];
-            View::parse(&text.concat()).unwrap()
-        };
-        let old = A.parse().unwrap();
-        let can_vote = |flags| view(flags).can_vote(Some(&old));
-        assert!(can_vote(["master,fail", "myself,master", "master"]));
-        assert!(can_vote(["master", "myself,master", "master"]));
-        assert!(!can_vote(["master", "myself,master", "master,fail?"]));
-        let two = format!(
-            "{A} :0@0 master,noaddr - 0 0 1 connected 0\n{B} h:1@1 myself,master - 0 0 2 connected 1"
-        );
-        assert!(!View::parse(&two).unwrap().can_vote(Some(&old)));
     }
 
     #[test]

@@ -30,6 +30,8 @@ const LEAST_PAUSE: Duration = Duration::from_millis(1);
 /// While a shard changes its master, or its master has just ended, rounds follow one another this quickly, for so long.
 const QUICKLY: Duration = Duration::from_millis(100);
 const HURRY: Duration = Duration::from_secs(3);
+/// A long pause between two rounds is interrupted this often, because it may have been shortened.
+const LOOK_AT_SETTINGS: Duration = Duration::from_secs(1);
 /// After this many rounds, the full topology of nodes at the right version is compared too.
 const COMPARE_EVERY: u64 = 10;
 
@@ -94,9 +96,26 @@ impl<'a> Rounds<'a> {
             }
             // The wait for a node that hangs is a part of the interval.
             let due = (began + self.pause(&options)).max(Instant::now() + LEAST_PAUSE);
-            let alarm = timeout_at(due, self.alarm.notified());
-            if let Some(Ok(())) = term.run_until_cancelled(alarm).await {
-                self.hurry();
+            term.run_until_cancelled(self.wait(due)).await;
+        }
+    }
+
+    /// Returns when the next round is `due`, or a master has ended, or the cluster has other settings.
+    async fn wait(&mut self, due: Instant) {
+        loop {
+            let until = due.min(Instant::now() + LOOK_AT_SETTINGS);
+            if timeout_at(until, self.alarm.notified()).await.is_ok() {
+                return self.hurry();
+            }
+            let settings = |it: Option<&Stored<Cluster>>| it.map(|it| it.document.settings.clone());
+            let before = settings(self.known.as_ref());
+            if until == due
+                || self
+                    .current()
+                    .await
+                    .is_ok_and(|now| settings(now.as_ref()) != before)
+            {
+                return;
             }
         }
     }

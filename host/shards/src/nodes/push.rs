@@ -182,7 +182,10 @@ impl Nodes {
             // A node that compares histories writes one entry whenever it starts.
             return Ok(());
         }
-        let what = format!("{addr} has up to {writes} writes that its shard does not have");
+        let what = match node.synced_at {
+            0 => format!("{addr} counts {writes} writes from before it joined its shard"),
+            _ => format!("{addr} has up to {writes} writes that its shard does not have"),
+        };
         let text = match drops_them {
             true => format!("{what}: it drops them as it becomes a replica"),
             false => format!(

@@ -74,6 +74,15 @@ fn replace_absent(
     }
     let known = health.reading(&master.id).map(|it| it.sequence);
     let (replica, sequence) = candidate(shard, &evidence.views, known)?;
+    let Some(votes) = evidence.votes else {
+        return Ok(());
+    };
+    if !votes.is_majority() {
+        return Err(format!(
+            "only {} of {} voters cannot reach it",
+            votes.down, votes.voters
+        ));
+    }
     if let Some(objection) = objection::against_failover(situation, shard) {
         return Err(objection);
     }
@@ -99,15 +108,6 @@ fn replace_absent(
         return Err(format!(
             "{} is {lag} {unit} behind it, and may lack keys of the slots that are moving there: {accept}",
             replica.addr
-        ));
-    }
-    let Some(votes) = evidence.votes else {
-        return Ok(());
-    };
-    if !votes.is_majority() {
-        return Err(format!(
-            "only {} of {} voters cannot reach it",
-            votes.down, votes.voters
         ));
     }
     let (given_up, lost) = given_up(cluster.engine, index, had, sequence);

@@ -213,6 +213,13 @@ fn retained(master: &Lineage, id: &str) -> Option<u64> {
     (!master.is_logged).then(|| parent.map_or(0, |(_, sequence)| *sequence))
 }
 
+/// By how many bytes a master's append-only file has become shorter.
+fn cut_off(was: &Lineage, is: &Lineage) -> Option<u64> {
+    was.log_bytes?
+        .checked_sub(is.log_bytes?)
+        .filter(|bytes| *bytes > 0)
+}
+
 /// How much a master has lost since its last reading, at least, and the unit.
 fn lost_since(known: &Reading, now: &Probe) -> Option<(u64, &'static str)> {
     let lost = match (&known.lineage, &now.lineage) {
@@ -221,8 +228,8 @@ fn lost_since(known: &Reading, now: &Probe) -> Option<(u64, &'static str)> {
         (Some(was), Some(is)) => {
             let keys = (was.keys.saturating_sub(is.keys), "keys");
             match retained(is, &was.id) {
-                // Keys expire and are deleted, so only a gross difference is a loss.
-                None if is.keys * 2 < was.keys => keys,
+                // Keys expire and are deleted, and a log is rewritten. Both at once are a loss.
+                None if is.keys * 2 < was.keys || cut_off(was, is).is_some() => keys,
                 None => return None,
                 Some(retained) if retained > 0 && retained >= known.sequence => return None,
                 // Pings move the offset, too. A snapshot that was saved on the way down has all writes.
@@ -290,7 +297,11 @@ fn more_by_lineage(
     let is_current = sequence >= had || master.keys * 2 < was.keys;
     let by_either = retained(master, &replica.id).max(retained(master, &was.id));
     match by_either {
-        None => keys.filter(|_| is_current),
+        None => {
+            let cut_off = cut_off(was, master).filter(|_| sequence >= had);
+            keys.filter(|_| is_current)
+                .or(cut_off.map(|bytes| (bytes, "bytes")))
+        }
         Some(0) if replica.keys == 0 && master.keys == 0 => None,
         Some(retained) if sequence > retained => keys.or(Some((sequence - retained, "bytes"))),
         Some(0) => keys,

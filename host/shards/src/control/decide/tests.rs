@@ -1,1 +1,324 @@
-//! Whole decisions.
+//! Whole decisions, over several rounds.
+
+use std::time::Duration;
+
+use portolan_engine::{
+    Comparison, EngineKind, Lineage, NodeError, Probe, Role, Standing, WriteError,
+};
+use tokio::time::Instant;
+
+use super::*;
+use crate::group::Votes;
+use crate::model::samples::cluster;
+use crate::probed::Seen;
+
+/// A leader whose decisions are always stored, and whose voters agree with it.
+struct Leader {
+    cluster: Cluster,
+    health: Health,
+    options: ShardsOptions,
+    now: Instant,
+    comparison: Option<Comparison>,
+}
+
+impl Leader {
+    /// Shards of a master and a replica that have been seen with 100 writes.
+    fn of(shards: usize) -> Self {
+        let mut leader = Self::new(cluster(shards, 2));
+        let well = vec![[master("first", 100), replica(true, 100)]; shards].concat();
+        for _ in 0..2 {
+            leader.round(&well);
+        }
+        leader
+    }
+
+    fn new(cluster: Cluster) -> Self {
+        let now = Instant::now();
+        Self {
+            cluster,
+            health: Health::new(now),
+            options: ShardsOptions::default(),
+            now,
+            comparison: None,
+        }
+    }
+
+    /// A round, a second after the last one.
+    fn round(&mut self, seen: &[Seen]) -> Decision {
+        self.now += Duration::from_secs(1);
+        let mut seen = seen.to_vec();
+        for ((_, node), seen) in self.cluster.nodes().zip(&mut seen) {
+            seen.iter_mut()
+                .for_each(|probe| probe.id = Some(node.id.clone()));
+        }
+        self.health
+            .notice(&self.cluster, &seen, |_| false, &self.options, self.now);
+        let evidence = self.cluster.probed(&seen).map(|shard| {
+            let (master, seen) = shard.master().unwrap();
+            let compared = shard
+                .replicas()
+                .filter_map(|(it, _)| Some((it.id.clone(), self.comparison?)));
+            Evidence {
+                has_ended: seen.is_err(),
+                votes: self
+                    .health
+                    .is_down(&master.id)
+                    .then_some(Votes { down: 2, voters: 3 }),
+                comparisons: compared.collect(),
+                ..Evidence::default()
+            }
+        });
+        let observation = Observation {
+            evidence: evidence.collect(),
+            seen,
+            is_settled: true,
+            ..Observation::default()
+        };
+        let decision = decide(&Situation {
+            cluster: &self.cluster,
+            observation: &observation,
+            health: &self.health,
+            options: &self.options,
+            is_upgraded: true,
+            compares: false,
+            differing: &[],
+        });
+        self.cluster = decision.cluster.clone();
+        for (id, reading) in &decision.trusted {
+            self.health.trust(id, reading.clone());
+        }
+        decision
+    }
+
+    fn rounds(&mut self, count: usize, seen: &[Seen]) -> Decision {
+        (0..count)
+            .map(|_| self.round(seen))
+            .reduce(|_, last| last)
+            .unwrap()
+    }
+
+    /// The port of the first shard's master: 1 at the beginning.
+    fn master(&self) -> u16 {
+        self.cluster.shards[0].master().unwrap().addr.port()
+    }
+}
+
+fn master(process: &str, sequence: u64) -> Seen {
+    Ok(Probe {
+        process: Some(process.into()),
+        ..Probe::new(Standing::At(1), Role::Master, sequence)
+    })
+}
+
+fn replica(is_linked: bool, sequence: u64) -> Seen {
+    Ok(Probe {
+        is_linked,
+        ..Probe::new(Standing::At(1), Role::Slave, sequence)
+    })
+}
+
+fn with(mut seen: Seen, change: impl FnOnce(&mut Probe)) -> Seen {
+    change(seen.as_mut().unwrap());
+    seen
+}
+
+fn held(sequence: u64) -> Seen {
+    with(replica(false, sequence), |it| it.is_held = true)
+}
+
+fn gone() -> Seen {
+    Err(NodeError::Unreachable("gone".into()))
+}
+
+fn kinds(events: &[NewEvent]) -> Vec<EventKind> {
+    events.iter().map(|(kind, _)| *kind).collect()
+}
+
+fn repairs(decision: &Decision) -> Vec<(u16, Repair)> {
+    let repairs = decision.repairs.iter();
+    repairs
+        .map(|(node, repair)| (node.addr.port(), *repair))
+        .collect()
+}
+
+#[test]
+fn masters_that_die_together_are_replaced_by_one_decision() {
+    let mut leader = Leader::of(4);
+    let decision = leader.rounds(3, &vec![[gone(), replica(false, 100)]; 4].concat());
+    assert_eq!(kinds(&decision.events), [EventKind::Failover; 4]);
+    assert_eq!(decision.notices, []);
+}
+
+#[test]
+fn a_replica_is_held_until_its_master_is_back_with_all_data() {
+    let mut leader = Leader::of(1);
+    let ended = leader.round(&[gone(), replica(false, 100)]);
+    assert_eq!(repairs(&ended), [(2, Repair::Hold)]);
+    let back = leader.round(&[master("second", 103), held(100)]);
+    assert_eq!(repairs(&back), [(2, Repair::Release)]);
+    assert_eq!((leader.master(), back.events), (1, vec![]));
+}
+
+#[test]
+fn a_master_that_is_back_with_less_is_replaced_at_once() {
+    let mut leader = Leader::of(1);
+    let decision = leader.round(&[master("second", 60), held(100)]);
+    assert_eq!(kinds(&decision.events), [EventKind::Failover]);
+    assert_eq!(leader.master(), 2);
+}
+
+#[test]
+fn new_writes_do_not_hide_that_a_master_has_lost_old_ones() {
+    let mut leader = Leader::of(1);
+    leader.comparison = Some(Comparison::Diverged {
+        shared: 60,
+        missing: 40,
+    });
+    leader.round(&[master("second", 130), held(100)]);
+    assert_eq!(leader.master(), 2);
+    assert_eq!(leader.cluster.shards[0].nodes[0].shared_up_to, Some(60));
+}
+
+#[test]
+fn without_automatic_failover_the_last_copy_is_held_until_the_loss_is_accepted() {
+    let mut leader = Leader::of(1);
+    leader.options.automatic_failover = false;
+    let seen = [master("second", 60), held(100)];
+    assert_eq!(repairs(&leader.rounds(5, &seen)), []);
+    let loss = leader.cluster.shards[0].loss.as_mut().unwrap();
+    assert_eq!((loss.count, loss.kept_by.as_ref().unwrap().port()), (40, 2));
+    loss.is_accepted = true;
+    assert_eq!(repairs(&leader.round(&seen)), [(2, Repair::Release)]);
+    assert_eq!(leader.cluster.shards[0].loss, None);
+}
+
+#[test]
+fn a_loss_that_is_seen_too_late_is_counted_once() {
+    let mut leader = Leader::of(1);
+    let seen = [master("second", 0), replica(true, 0)];
+    let decision = leader.round(&seen);
+    assert_eq!(kinds(&decision.events), [EventKind::WritesLost]);
+    assert!(decision.events[0].1.contains("at least 100 writes"));
+    assert_eq!(leader.round(&seen).events, []);
+    assert!(leader.cluster.shards[0].loss.is_some());
+}
+
+#[test]
+fn a_redis_master_is_judged_by_what_it_has_loaded() {
+    let lineage = |id: &str, keys, log_bytes: Option<u64>| Lineage {
+        id: id.into(),
+        parent: None,
+        keys,
+        is_logged: log_bytes.is_some(),
+        log_bytes,
+        unsaved: 0,
+    };
+    let says = |seen, lineage| {
+        with(seen, |it| {
+            (it.standing, it.lineage) = (Standing::Gossip, Some(lineage))
+        })
+    };
+    let is_replaced = |log_bytes, loaded: Lineage| {
+        let mut cluster = cluster(1, 2);
+        cluster.engine = EngineKind::Redis;
+        let mut leader = Leader::new(cluster);
+        let old = || lineage("old", 50, log_bytes);
+        leader.round(&[
+            says(master("first", 900), old()),
+            says(replica(true, 900), old()),
+        ]);
+        leader.round(&[says(master("second", 0), loaded), says(held(900), old())]);
+        leader.master() == 2
+    };
+    let snapshot = |up_to| Lineage {
+        parent: Some(("old".into(), up_to)),
+        ..lineage("new", 50, None)
+    };
+    assert!(is_replaced(None, lineage("new", 0, None)));
+    assert!(is_replaced(None, snapshot(700)));
+    assert!(!is_replaced(None, snapshot(900)));
+    assert!(!is_replaced(Some(999), lineage("new", 50, Some(999))));
+    assert!(is_replaced(Some(999), lineage("new", 50, Some(800))));
+    assert!(is_replaced(Some(999), lineage("new", 49, Some(999))));
+}
+
+#[test]
+fn a_master_that_its_replica_hears_stays_until_its_writes_have_long_ended() {
+    let mut leader = Leader::of(1);
+    let hears = |sequence| {
+        [
+            gone(),
+            with(replica(true, sequence), |it| it.last_contact_s = Some(1)),
+        ]
+    };
+    for sequence in 101..200 {
+        leader.round(&hears(sequence));
+    }
+    leader.rounds(29, &hears(199));
+    assert_eq!(leader.master(), 1);
+    leader.round(&hears(199));
+    assert_eq!(leader.master(), 2);
+}
+
+#[test]
+fn a_replica_with_the_priority_0_is_not_promoted() {
+    let mut leader = Leader::of(1);
+    let decision = leader.rounds(3, &[gone(), with(held(100), |it| it.is_barred = true)]);
+    assert_eq!(kinds(&decision.notices), [EventKind::FailoverRefused]);
+    assert_eq!(leader.master(), 1);
+}
+
+#[test]
+fn a_master_whose_disk_refuses_writes_is_fenced_and_then_replaced() {
+    let refusing = |is_storage| {
+        let error = WriteError {
+            reason: "no space".into(),
+            is_storage,
+        };
+        [
+            with(master("first", 100), |it| it.write_error = Some(error)),
+            replica(true, 100),
+        ]
+    };
+    let mut leader = Leader::of(1);
+    leader.rounds(5, &refusing(false));
+    assert_eq!(
+        leader.cluster.shards[0].handover, None,
+        "a replica has the same limit"
+    );
+    leader.rounds(2, &refusing(true));
+    assert_eq!(leader.master(), 1, "it is not fenced yet");
+    leader.round(&[
+        with(master("first", 100), |it| it.standing = Standing::At(2)),
+        replica(true, 100),
+    ]);
+    assert_eq!(leader.master(), 2);
+}
+
+#[test]
+fn a_fenced_master_gets_its_slots_back_if_its_replica_stays_behind() {
+    let mut leader = Leader::of(1);
+    let to = leader.cluster.shards[0].nodes[1].id.clone();
+    leader.cluster.begin_handover(0, &to, 1_000, String::new());
+    let seen = [
+        with(master("first", 120), |it| it.standing = Standing::At(2)),
+        replica(true, 110),
+    ];
+    leader.rounds(3, &seen);
+    assert!(leader.cluster.shards[0].handover.is_some());
+    let decision = leader.round(&seen);
+    assert_eq!(kinds(&decision.events), [EventKind::FailoverRefused]);
+    assert!(repairs(&decision).contains(&(1, Repair::Push(Standing::At(2)))));
+    assert_eq!((leader.master(), leader.cluster.version), (1, 3));
+}
+
+#[test]
+fn a_replica_gives_up_its_own_writes_only_for_a_stable_master_that_has_lost_nothing() {
+    let mut leader = Leader::new(cluster(1, 2));
+    leader.cluster.shards[0].nodes[1].needs_resync = true;
+    let seen = [master("first", 100), replica(true, 100)];
+    assert_eq!(repairs(&leader.rounds(2, &seen)), []);
+    assert_eq!(repairs(&leader.rounds(2, &seen)), [(2, Repair::Resync)]);
+    leader.cluster.shards[0].loss = Some(crate::Loss::new(1, "writes", String::new()));
+    assert_eq!(repairs(&leader.round(&seen)), []);
+}
