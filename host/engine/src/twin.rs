@@ -1,20 +1,22 @@
 //! An in-memory twin of a cluster's servers, with faults on demand: a test double.
 //!
-//! A [`Twin`] is a network of nodes behind the [`Engine`](crate::Engine) port. They behave as Kvrocks does:
+//! A [`Twin`] is a network of nodes behind the [`Engine`](crate::Engine) port. They behave as Kvrocks 2.14 was
+//! recorded to, and a comment says where something is a guess:
 //!
 //! * A topology is pushed to each node, and the higher version wins. A node keeps the last topology that it
 //!   accepted, even if all others have a newer one.
+//! * A replica continues from its own sequence number, whatever its writes were, unless it is ahead of its master or
+//!   both compare histories. It connects again a second after its master's end.
 //! * A master that sends slots away answers for them until all their keys have arrived. From then on it
-//!   refuses writes to them until a topology gives them to another node.
-//! * A node that is killed comes back with the data and the topology that it had.
+//!   refuses writes to them until a topology gives them to another node, or it restarts.
+//! * A node that is killed comes back with the data and the topology that are on its disk.
 //!
 //! It does more than Kvrocks in one point, so that tests need no second double: a migration can be stopped.
 //! It does less in others: keys hold strings that are never deleted, and a slot that a topology does not name
 //! has no owner.
 //!
-//! Nothing happens in the background. A replica receives its data whenever somebody looks at it, and keys
-//! move in [`Engine::carry_on`](crate::Engine::carry_on). Probing a node costs one look into a hash table, so
-//! one test can hold as many nodes as a fleet has.
+//! It has no tasks, and takes its time from Tokio: what is due happens whenever somebody looks. Probing a node costs
+//! a few looks into a hash table, so one test can hold as many nodes as a fleet has.
 
 mod client;
 mod data;
@@ -22,17 +24,21 @@ mod job;
 mod migration;
 mod node;
 mod port;
+mod push;
+mod replication;
 mod world;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
 use tokio::sync::Notify;
 use zeroize::Zeroizing;
 
 pub use self::client::ClientError;
-pub use self::node::Lost;
+pub use self::node::{Lost, Settings};
 
 use self::node::{Mood, Node};
 use self::world::World;
@@ -50,6 +56,8 @@ pub struct Twin {
     /// Wakes the calls that wait for a node to answer again, or to end.
     released: Notify,
     patience: Duration,
+    /// Decides how long each request is under way; none if they arrive at once.
+    delays: Option<Mutex<StdRng>>,
 }
 
 impl Twin {
@@ -60,17 +68,33 @@ impl Twin {
 
     /// A network without nodes, in which a call to a hung node gives up after `patience`.
     pub fn patient(patience: Duration) -> Arc<Self> {
+        Self::new(patience, None)
+    }
+
+    /// A network for simulations: each request takes a moment that `seed` decides, and nodes bring their own ids, so
+    /// that nobody draws random ones.
+    pub fn seeded(seed: u64) -> Arc<Self> {
+        Self::new(PATIENCE, Some(StdRng::seed_from_u64(seed)))
+    }
+
+    fn new(patience: Duration, delays: Option<StdRng>) -> Arc<Self> {
         Arc::new(Self {
             world: Mutex::default(),
             released: Notify::new(),
             patience,
+            delays: delays.map(Mutex::new),
         })
     }
 
     /// Starts an empty node that belongs to no cluster. It has a password unless `password` is empty.
     pub fn start(&self, password: &str) -> Access {
+        self.start_with(password, Settings::default())
+    }
+
+    /// As [`Twin::start`], with other settings.
+    pub fn start_with(&self, password: &str, settings: Settings) -> Access {
         let password = (!password.is_empty()).then(|| Zeroizing::new(password.to_owned()));
-        let addr = self.world.lock().add(password.clone());
+        let addr = self.world.lock().add(Node::new(password.clone(), settings));
         Access {
             addr,
             username: None,
@@ -81,38 +105,44 @@ impl Twin {
     /// Stops a node at once. Its data and its topology stay; connections are refused.
     pub fn kill(&self, node: &NodeAddr) {
         self.turn(node, Mood::Down);
-        self.released.notify_waiters();
     }
 
-    /// Restarts a node, running or killed. It keeps its topology, and forgets its migrations.
+    /// Restarts a node, running or killed. It forgets its migrations.
     pub fn restart(&self, node: &NodeAddr) {
-        self.turn(node, Mood::Up);
-        self.change(node, Node::forget_the_run);
-        self.released.notify_waiters();
+        self.kill(node);
+        self.change(node, Node::start);
     }
 
-    /// The slots that a node has sent away, and that its topology still gives to it.
-    pub fn handed_over(&self, node: &NodeAddr) -> Option<crate::SlotRange> {
-        let world = self.world.lock();
-        let node = world.nodes.get(node)?;
-        node.run.closed.filter(|slots| node.is_master_of(*slots))
+    /// Kills a node and deletes its topology: it then belongs to no cluster.
+    pub fn delete_topology(&self, node: &NodeAddr) {
+        self.kill(node);
+        self.change(node, |node| node.has_topology_on_disk = false);
     }
 
-    /// Restarts a node without its topology: it then belongs to no cluster.
-    pub fn restart_without_topology(&self, node: &NodeAddr) {
-        self.restart(node);
-        self.change(node, |node| node.membership = None);
+    /// Kills a node and cuts the last `writes` off its log; `usize::MAX` empties it.
+    pub fn cut_log(&self, node: &NodeAddr, writes: usize) {
+        self.kill(node);
+        self.change(node, |node| node.data.cut(writes));
     }
 
     /// Makes a node accept connections and answer nothing, or answer again, also what it was asked meanwhile.
     pub fn set_hung(&self, node: &NodeAddr, hung: bool) {
         self.turn(node, if hung { Mood::Hung } else { Mood::Up });
-        self.released.notify_waiters();
     }
 
     /// Makes a node answer that it is loading its data, or stops that.
     pub fn set_loading(&self, node: &NodeAddr, loading: bool) {
         self.turn(node, if loading { Mood::Loading } else { Mood::Up });
+    }
+
+    /// Cuts the route from the engine to a node, or restores it. Clients and other nodes still reach it.
+    pub fn set_cut_off(&self, node: &NodeAddr, cut_off: bool) {
+        self.change(node, |node| node.is_cut_off = cut_off);
+    }
+
+    /// Fills a node's disk, so that it refuses writes, or frees it.
+    pub fn set_full(&self, node: &NodeAddr, full: bool) {
+        self.change(node, |node| node.is_full = full);
     }
 
     /// Makes a node refuse every topology, or accept them again.
@@ -134,33 +164,19 @@ impl Twin {
 
     /// Delays every write to a replica by `lag`.
     pub fn set_lag(&self, node: &NodeAddr, lag: Duration) {
-        let mut world = self.world.lock();
-        world.catch_up(node);
-        if let Some(node) = world.node_mut(node) {
-            node.lag = lag;
-        }
+        self.change(node, |node| node.lag = lag);
     }
 
-    /// How many keys (at least 1) each step of a migration moves.
-    pub fn pace_migrations(&self, keys: usize) {
+    /// How many keys a migration moves in a second (at least 1).
+    pub fn pace_migrations(&self, keys: u32) {
         self.world.lock().pace = keys.max(1);
     }
 
     /// Ends all faults: every node runs and accepts topologies.
     pub fn heal(&self) {
-        let mut world = self.world.lock();
-        for node in world.nodes.values_mut() {
-            if node.mood == Mood::Down {
-                node.forget_the_run();
-            }
-            node.mood = Mood::Up;
-            node.refuses_pushes = false;
-            node.losses.clear();
-            node.failures = 0;
-            node.lag = Duration::ZERO;
+        for node in self.nodes() {
+            self.change(&node, Node::heal);
         }
-        drop(world);
-        self.released.notify_waiters();
     }
 
     /// The topology that a node has; none if it is in no cluster.
@@ -172,51 +188,51 @@ impl Twin {
 
     /// The slots for which a running node accepts writes: none for a replica, and none that it has sent away.
     pub fn serves(&self, node: &NodeAddr) -> SlotSet {
-        let world = self.world.lock();
-        world.nodes.get(node).map(Node::serves).unwrap_or_default()
+        self.look(node, Node::serves).unwrap_or_default()
+    }
+
+    /// Whether a node's process runs, even if it does not answer.
+    pub fn is_alive(&self, node: &NodeAddr) -> bool {
+        self.look(node, |node| node.mood != Mood::Down) == Some(true)
+    }
+
+    /// Whether a node is a replica that receives its master's writes.
+    pub fn is_linked(&self, node: &NodeAddr) -> bool {
+        self.look(node, Node::is_linked) == Some(true)
+    }
+
+    /// Whether a node writes its topology to its disk.
+    pub fn persists(&self, node: &NodeAddr) -> bool {
+        self.look(node, |node| !node.run.is_volatile) == Some(true)
     }
 
     /// The value of a key at a node, whether the node serves it or not.
     pub fn value(&self, node: &NodeAddr, key: &str) -> Option<String> {
-        let mut world = self.world.lock();
-        world.catch_up(node);
-        world.nodes.get(node)?.data.get(key).cloned()
+        self.look(node, |node| node.data.get(key))?
     }
 
-    /// Whether all of these nodes run and have the same keys with the same values.
-    pub fn agree(&self, nodes: &[NodeAddr]) -> bool {
-        let mut world = self.world.lock();
-        for node in nodes {
-            world.catch_up(node);
-        }
-        let mut found = nodes.iter().map(|addr| {
-            let node = world.nodes.get(addr)?;
-            (node.mood == Mood::Up).then_some(&node.data)
-        });
-        let Some(Some(first)) = found.next() else {
-            return nodes.is_empty();
-        };
-        found.all(|data| data.is_some_and(|data| data.same_keys(first)))
+    /// All keys of a node, whether it serves them or not.
+    pub fn keys(&self, node: &NodeAddr) -> Vec<Arc<str>> {
+        self.look(node, |node| node.data.keys()).unwrap_or_default()
     }
 
-    /// All nodes.
+    /// All nodes, in the order of their addresses.
     pub fn nodes(&self) -> Vec<NodeAddr> {
-        self.world.lock().nodes.keys().cloned().collect()
+        let mut nodes: Vec<NodeAddr> = self.world.lock().nodes.keys().cloned().collect();
+        nodes.sort();
+        nodes
+    }
+
+    fn look<T>(&self, node: &NodeAddr, read: impl FnOnce(&Node) -> T) -> Option<T> {
+        self.world.lock().current(node).map(|node| read(node))
     }
 
     fn turn(&self, node: &NodeAddr, mood: Mood) {
-        let mut world = self.world.lock();
-        // Writes that are due by now have arrived.
-        world.deliver_from(node);
-        world.catch_up(node);
-        if let Some(node) = world.node_mut(node) {
-            node.mood = mood;
-        }
+        self.change(node, |node| node.turn(mood));
     }
 
     fn change(&self, node: &NodeAddr, change: impl FnOnce(&mut Node)) {
-        if let Some(node) = self.world.lock().node_mut(node) {
-            change(node);
-        }
+        self.world.lock().change(node, change);
+        self.released.notify_waiters();
     }
 }

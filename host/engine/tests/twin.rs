@@ -3,16 +3,17 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail like tests")]
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use portolan_engine::twin::{ClientError, Lost, Twin};
+use portolan_engine::twin::{ClientError, Lost, Settings, Twin};
 use portolan_engine::{
-    Access, Engine, Member, NodeAddr, NodeError, NodeId, Probe, Pushed, Role, SlotSet, Standing,
-    Topology,
+    Access, Comparison, Engine, Member, NodeAddr, NodeError, NodeId, Probe, Pushed, Role, SlotSet,
+    Standing, Topology,
 };
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 const SHORT: Duration = Duration::from_millis(20);
+const SECOND: Duration = Duration::from_secs(1);
 
 /// A master of all slots, and its replica.
 struct Pair {
@@ -23,14 +24,29 @@ struct Pair {
 
 impl Pair {
     async fn new() -> Self {
+        Self::with(Settings::default()).await
+    }
+
+    async fn with(settings: Settings) -> Self {
         let twin = Twin::network();
-        let nodes = [twin.start(""), twin.start("")];
+        let nodes = [(); 2].map(|()| twin.start_with("", settings));
         let ids = [NodeId::random(), NodeId::random()];
         let pair = Self { twin, nodes, ids };
         for place in 0..2 {
             assert_eq!(pair.push(place, 1).await, Ok(Pushed::Changed));
         }
+        sleep(SECOND).await;
         pair
+    }
+
+    fn write(&self, keys: &[&str]) {
+        for key in keys {
+            self.twin.write(self.master(), key, "v").unwrap();
+        }
+    }
+
+    fn agrees(&self) -> bool {
+        self.twin.keys(self.master()) == self.twin.keys(self.replica())
     }
 
     fn master(&self) -> &NodeAddr {
@@ -41,7 +57,7 @@ impl Pair {
         &self.nodes[1].addr
     }
 
-    async fn push(&self, place: usize, version: u64) -> Result<Pushed, NodeError> {
+    fn topology(&self, version: u64) -> Topology {
         let member = |place: usize| Member {
             id: self.ids[place].clone(),
             addr: self.nodes[place].addr.clone(),
@@ -49,16 +65,18 @@ impl Pair {
             master: (place == 1).then(|| self.ids[0].clone()),
             slots: [SlotSet::all(), SlotSet::default()][place].clone(),
         };
-        let topology = Topology {
+        Topology {
             version,
             members: vec![member(0), member(1)],
-            removed: vec![],
-            in_motion: SlotSet::default(),
-            appointed: vec![],
-            pasts: vec![],
-        };
+            ..Topology::default()
+        }
+    }
+
+    async fn push(&self, place: usize, version: u64) -> Result<Pushed, NodeError> {
         let (node, id) = (&self.nodes[place], &self.ids[place]);
-        self.twin.push(node, id, &topology, false).await
+        self.twin
+            .push(node, id, &self.topology(version), false)
+            .await
     }
 
     async fn probe(&self, place: usize) -> Result<Probe, NodeError> {
@@ -70,7 +88,7 @@ impl Pair {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_hangs_answers_when_it_goes_on() {
     let pair = Pair::new().await;
     pair.twin.set_hung(pair.master(), true);
@@ -99,7 +117,7 @@ async fn a_node_that_hangs_answers_when_it_goes_on() {
     assert!(matches!(probe, Err(NodeError::Unreachable(_))), "{probe:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_loads_says_so() {
     let pair = Pair::new().await;
     pair.twin.set_loading(pair.master(), true);
@@ -108,7 +126,7 @@ async fn a_node_that_loads_says_so() {
     assert_eq!(pair.standing(0).await, Standing::At(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_push_was_made_or_not() {
     let pair = Pair::new().await;
     for (lost, then) in [(Lost::Request, 1), (Lost::Answer, 2)] {
@@ -128,7 +146,7 @@ async fn a_lost_push_was_made_or_not() {
     assert_eq!(pair.push(0, 3).await, Ok(Pushed::Changed));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_killed_node_comes_back_with_what_it_had() {
     let pair = Pair::new().await;
     pair.twin.write(pair.master(), "k", "v").unwrap();
@@ -150,7 +168,8 @@ async fn a_killed_node_comes_back_with_what_it_had() {
         "sent on"
     );
 
-    pair.twin.restart_without_topology(pair.master());
+    pair.twin.delete_topology(pair.master());
+    pair.twin.restart(pair.master());
     assert_eq!(pair.standing(0).await, Standing::Outside);
     assert_eq!(
         pair.twin.read(pair.master(), "k"),
@@ -160,7 +179,7 @@ async fn a_killed_node_comes_back_with_what_it_had() {
     assert_eq!(pair.twin.read(pair.master(), "k"), Ok(Some("v".to_owned())));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_replica_lags_as_it_is_told() {
     let pair = Pair::new().await;
     let lag = Duration::from_millis(50);
@@ -173,13 +192,10 @@ async fn a_replica_lags_as_it_is_told() {
         sleep(Duration::from_millis(5)).await;
     }
     assert!(start.elapsed() >= lag);
-    assert!(
-        pair.twin
-            .agree(&[pair.master().clone(), pair.replica().clone()])
-    );
+    assert!(pair.agrees());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn paused_writes_wait() {
     let pair = Pair::new().await;
     pair.twin
@@ -195,4 +211,77 @@ async fn paused_writes_wait() {
         pair.twin.set(pair.replica(), "k", "v").as_ref(),
         Ok(pair.master())
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_copies_an_emptied_master_after_a_second_unless_it_is_held() {
+    for is_held in [false, true] {
+        let pair = Pair::new().await;
+        pair.write(&["a"]);
+        pair.twin.cut_log(pair.master(), usize::MAX);
+        pair.twin.restart(pair.master());
+        sleep(SECOND - SHORT).await;
+        assert_eq!(pair.twin.keys(pair.replica()).len(), 1);
+        if is_held {
+            pair.twin.hold(&pair.nodes[1]).await.unwrap();
+        }
+        sleep(5 * SECOND).await;
+        assert_eq!(pair.twin.keys(pair.replica()).len(), usize::from(is_held));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_keeps_diverged_writes_until_it_is_resynchronised_unless_it_compares_histories() {
+    for compares_histories in [false, true] {
+        let settings = Settings {
+            compares_histories,
+            ..Settings::default()
+        };
+        let pair = Pair::with(settings).await;
+        let (twin, [master, replica]) = (&pair.twin, &pair.nodes);
+        pair.write(&["a", "b"]);
+        let shared = pair.probe(0).await.unwrap().sequence - 1;
+        twin.cut_log(pair.master(), 1);
+        twin.restart(pair.master());
+        pair.write(&["c", "d"]);
+        let diverged = Comparison::Diverged { shared, missing: 1 };
+        assert_eq!(twin.compare(master, replica, 9).await, Ok(Some(diverged)));
+        sleep(2 * SECOND).await;
+        assert!(twin.is_linked(pair.replica()));
+        assert_eq!(pair.agrees(), compares_histories);
+
+        let mark = twin
+            .resync(replica, master, &pair.topology(1))
+            .await
+            .unwrap();
+        assert_eq!(twin.has_resynced(replica, mark).await, Ok(false));
+        sleep(SECOND).await;
+        assert_eq!(twin.has_resynced(replica, mark).await, Ok(true));
+        assert!(pair.agrees());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_master_that_is_cut_off_serves_clients_and_its_replica() {
+    let pair = Pair::new().await;
+    pair.twin.set_cut_off(pair.master(), true);
+    assert!(matches!(
+        pair.probe(0).await,
+        Err(NodeError::Unreachable(_))
+    ));
+    pair.write(&["a"]);
+    let replica = pair.probe(1).await.unwrap();
+    assert_eq!((replica.sequence, replica.last_contact_s), (1, Some(0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_disk_takes_no_write_and_loses_the_next_topology() {
+    let pair = Pair::new().await;
+    pair.twin.set_full(pair.master(), true);
+    let written = pair.twin.write(pair.master(), "a", "v");
+    assert_eq!(written, Err(ClientError::NoSpace));
+    assert!(pair.probe(0).await.unwrap().write_error.is_some());
+    assert_eq!(pair.push(0, 2).await, Ok(Pushed::Changed));
+    pair.twin.restart(pair.master());
+    assert_eq!(pair.standing(0).await, Standing::Outside);
 }

@@ -27,6 +27,9 @@ pub enum ClientError {
     /// Writes are paused for a while.
     #[error("writes are paused")]
     Paused,
+    /// The node's disk is full.
+    #[error("ERR IO error: No space left on device")]
+    NoSpace,
     /// The slot's keys are at another node, and no topology says yet that it serves the slot.
     #[error("TRYAGAIN Can't write to slot being migrated which is in write forbidden phase")]
     TryAgain,
@@ -39,7 +42,7 @@ impl Twin {
     /// [`ClientError`]: the write was not made.
     pub fn write(&self, node: &NodeAddr, key: &str, value: &str) -> Result<(), ClientError> {
         let mut world = self.world.lock();
-        let node = world.node_mut(node).ok_or(ClientError::NoAnswer)?;
+        let node = world.current(node).ok_or(ClientError::NoAnswer)?;
         let slot = serving(node, key)?;
         if node
             .run
@@ -52,6 +55,9 @@ impl Twin {
         if is_closed {
             return Err(ClientError::TryAgain);
         }
+        if node.is_full {
+            return Err(ClientError::NoSpace);
+        }
         node.data.put(key, value);
         Ok(())
     }
@@ -62,9 +68,9 @@ impl Twin {
     /// [`ClientError`].
     pub fn read(&self, node: &NodeAddr, key: &str) -> Result<Option<String>, ClientError> {
         let mut world = self.world.lock();
-        let node = world.node_mut(node).ok_or(ClientError::NoAnswer)?;
+        let node = world.current(node).ok_or(ClientError::NoAnswer)?;
         serving(node, key)?;
-        Ok(node.data.get(key).cloned())
+        Ok(node.data.get(key))
     }
 
     /// Writes as a client that knows this node and follows redirects. Returns the node that has acknowledged
@@ -102,7 +108,7 @@ fn follow<T>(
 
 /// The key's slot, if this node considers itself its owner.
 fn serving(node: &Node, key: &str) -> Result<SlotRange, ClientError> {
-    if node.mood != Mood::Up {
+    if node.mood != Mood::Up || node.busy_until().is_some() {
         return Err(ClientError::NoAnswer);
     }
     let membership = node.membership.as_ref().ok_or(ClientError::NotServed)?;

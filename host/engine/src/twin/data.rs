@@ -6,19 +6,29 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::forks::Comparison;
 use crate::keyslot::hash_slot;
 use crate::slots::{SlotRange, SlotSet};
 
-/// One change.
+/// A key, after its slot.
+type Key = (u16, Arc<str>);
+
+/// One change. Two logs have the same change only if one has copied it.
 #[derive(Debug)]
 enum Change {
-    Put(String, String),
+    Put(Key, Arc<str>),
     /// The keys of these slots are deleted.
     Clear(SlotSet),
+    /// What a node that compares histories writes when it starts.
+    Start,
+    /// Writes that change nothing.
+    Padding,
 }
 
 #[derive(Debug, Clone)]
 struct Entry {
+    /// The sequence number after it.
+    sequence: u64,
     at: Instant,
     change: Arc<Change>,
 }
@@ -26,90 +36,144 @@ struct Entry {
 /// Keys and their log.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Data {
-    keys: BTreeMap<String, String>,
+    keys: BTreeMap<Key, Arc<str>>,
     log: Vec<Entry>,
-    /// If two nodes have the same number, one of their logs is a prefix of the other.
-    history: u64,
 }
 
 impl Data {
-    /// The number of changes.
+    /// The number of writes.
     pub(super) fn sequence(&self) -> u64 {
-        self.log.len() as u64
+        self.log.last().map_or(0, |entry| entry.sequence)
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 
-    pub(super) fn get(&self, key: &str) -> Option<&String> {
-        self.keys.get(key)
+    pub(super) fn get(&self, key: &str) -> Option<String> {
+        let value = self.keys.get(&(hash_slot(key), key.into()))?;
+        Some(value.to_string())
+    }
+
+    pub(super) fn keys(&self) -> Vec<Arc<str>> {
+        self.keys.keys().map(|(_, key)| key.clone()).collect()
+    }
+
+    /// The number of keys in some slots.
+    pub(super) fn count(&self, slots: &SlotSet) -> usize {
+        let ranges = slots.ranges().iter();
+        ranges.map(|range| self.of(*range).count()).sum()
     }
 
     pub(super) fn put(&mut self, key: &str, value: &str) {
-        self.record(Change::Put(key.to_owned(), value.to_owned()));
+        self.record(Change::Put((hash_slot(key), key.into()), value.into()), 1);
     }
 
     pub(super) fn clear(&mut self, slots: SlotSet) {
-        let any = self.keys.keys().any(|key| holds(&slots, key));
-        if any {
-            self.record(Change::Clear(slots));
+        if self.count(&slots) > 0 {
+            self.record(Change::Clear(slots), 1);
         }
     }
 
-    /// The keys of some slots.
-    pub(super) fn of(&self, slots: &SlotSet) -> Vec<(String, String)> {
-        let pairs = self.keys.iter().filter(|(key, _)| holds(slots, key));
-        pairs.map(|(k, v)| (k.clone(), v.clone())).collect()
+    pub(super) fn mark_start(&mut self) {
+        self.record(Change::Start, 1);
     }
 
-    pub(super) fn same_keys(&self, other: &Self) -> bool {
-        self.keys == other.keys
+    /// Logs padding up to a sequence number.
+    pub(super) fn pad(&mut self, sequence: u64) {
+        self.record(Change::Padding, sequence.saturating_sub(self.sequence()));
     }
 
-    /// Starts a history of its own: the node accepts writes.
-    pub(super) fn branch(&mut self, history: u64) {
-        self.history = history;
+    pub(super) fn is_padded_at(&self, sequence: u64) -> bool {
+        let entry = self.log.get(self.place_of(sequence));
+        entry.is_some_and(|entry| matches!(*entry.change, Change::Padding))
     }
 
-    /// Copies the changes of the master that are at least `lag` old. If the master's log does not continue
-    /// this one, it replaces it.
-    pub(super) fn follow(&mut self, master: &Self, lag: Duration, since: Instant) {
-        let is_due = |at: Instant| lag.is_zero() || at.elapsed() >= lag;
-        let continues = self.history == master.history && self.log.len() <= master.log.len();
-        if !continues {
-            if is_due(since) {
-                self.clone_from(master);
+    /// Writes the keys of some slots that another node has and this one does not.
+    pub(super) fn import(&mut self, source: &Self, slots: SlotRange) {
+        for (key, value) in source.of(slots) {
+            if self.keys.get(key) != Some(value) {
+                self.record(Change::Put(key.clone(), value.clone()), 1);
             }
+        }
+    }
+
+    /// Loses the last entries of the log.
+    pub(super) fn cut(&mut self, entries: usize) {
+        self.log.truncate(self.log.len().saturating_sub(entries));
+        self.keys.clear();
+        for entry in &self.log {
+            apply(&mut self.keys, &entry.change);
+        }
+    }
+
+    /// Whether another log has the last entry of this one.
+    pub(super) fn is_continued_by(&self, master: &Self) -> bool {
+        self.log.last().is_none_or(|last| master.has(last))
+    }
+
+    /// Copies the master's changes after this sequence number, as far as they are at least `lag` old.
+    pub(super) fn follow(&mut self, master: &Self, lag: Duration) {
+        if master.sequence() <= self.sequence() {
             return;
         }
-        for entry in &master.log[self.log.len()..] {
-            if !is_due(entry.at) {
-                return;
-            }
+        let rest = &master.log[master.place_of(self.sequence() + 1)..];
+        for entry in rest.iter().take_while(|entry| entry.at.elapsed() >= lag) {
             self.log.push(entry.clone());
             apply(&mut self.keys, &entry.change);
         }
     }
 
-    fn record(&mut self, change: Change) {
+    /// Compares this log with a master's, from the last entry at or before `from` that both have.
+    pub(super) fn compare(&self, master: &Self, from: u64) -> Comparison {
+        let before = &self.log[..self.place_of(from + 1)];
+        let start = before.iter().rposition(|entry| master.has(entry));
+        let (mut shared, mut missing) = (0, 0);
+        for entry in &self.log[start.unwrap_or(0)..] {
+            if !master.has(entry) {
+                missing += u64::from(!matches!(*entry.change, Change::Start));
+            } else if missing == 0 {
+                shared = entry.sequence;
+            }
+        }
+        match missing {
+            0 => Comparison::Contained,
+            missing => Comparison::Diverged { shared, missing },
+        }
+    }
+
+    fn has(&self, entry: &Entry) -> bool {
+        let ours = self.log.get(self.place_of(entry.sequence));
+        ours.is_some_and(|ours| Arc::ptr_eq(&ours.change, &entry.change))
+    }
+
+    /// The place in the log of the write with this sequence number.
+    fn place_of(&self, sequence: u64) -> usize {
+        self.log.partition_point(|entry| entry.sequence < sequence)
+    }
+
+    fn of(&self, slots: SlotRange) -> impl Iterator<Item = (&Key, &Arc<str>)> {
+        let (first, end) = ((slots.first(), "".into()), (slots.last() + 1, "".into()));
+        self.keys.range(first..end)
+    }
+
+    fn record(&mut self, change: Change, writes: u64) {
         apply(&mut self.keys, &change);
         self.log.push(Entry {
+            sequence: self.sequence() + writes,
             at: Instant::now(),
             change: Arc::new(change),
         });
     }
 }
 
-fn apply(keys: &mut BTreeMap<String, String>, change: &Change) {
+fn apply(keys: &mut BTreeMap<Key, Arc<str>>, change: &Change) {
     match change {
         Change::Put(key, value) => {
             keys.insert(key.clone(), value.clone());
         }
-        Change::Clear(slots) => keys.retain(|key, _| !holds(slots, key)),
+        Change::Clear(slots) => keys
+            .retain(|(slot, _), _| !SlotRange::single(*slot).is_some_and(|it| slots.contains(it))),
+        Change::Start | Change::Padding => {}
     }
-}
-
-fn holds(slots: &SlotSet, key: &str) -> bool {
-    SlotRange::single(hash_slot(key)).is_some_and(|slot| slots.contains(slot))
 }

@@ -1,32 +1,38 @@
-//! A migration between two nodes.
+//! A migration between two nodes, as each of them remembers it until the next one or a restart.
+
+use tokio::time::Instant;
 
 use crate::migration::{Migration, MigrationState};
 use crate::names::{NodeAddr, NodeId};
 use crate::slots::SlotRange;
 
-/// A migration, as its source remembers it until the next one or a restart.
+/// A migration at its source.
 #[derive(Debug)]
 pub(super) struct Job {
     pub(super) slots: SlotRange,
     pub(super) destination: NodeId,
     pub(super) to: NodeAddr,
     pub(super) state: MigrationState,
-    /// How many keys are left. After the last key, one more step ends the migration.
-    pub(super) left: usize,
+    /// When the last key has been sent.
+    pub(super) ends_at: Instant,
+    /// Whether the target has accepted it.
+    pub(super) is_connected: bool,
     pub(super) reason: Option<String>,
 }
 
 impl Job {
-    pub(super) fn tell(&self, keys: usize) -> Migration {
+    pub(super) fn report(&self) -> Migration {
         Migration {
-            keys: Some(keys as u64),
             reason: self.reason.clone(),
             ..Migration::new(self.slots, self.destination.clone(), self.state)
         }
     }
+}
 
-    pub(super) fn fail(&mut self, reason: &str) {
-        self.state = MigrationState::Failed;
-        self.reason = Some(reason.into());
-    }
+/// A migration at its target.
+#[derive(Debug)]
+pub(super) struct Import {
+    pub(super) slots: SlotRange,
+    pub(super) from: NodeAddr,
+    pub(super) state: MigrationState,
 }

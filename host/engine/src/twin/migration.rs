@@ -1,13 +1,22 @@
-//! Moves slots with their keys from one node to another.
+//! Moves slots with their keys from one node to another: a snapshot at the start, and the later writes at the end.
 
-use super::job::Job;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::job::{Import, Job};
 use super::node::{Mood, Node};
 use super::world::World;
 use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
 use crate::names::NodeAddr;
 use crate::node::NodeError;
-use crate::slots::SlotSet;
+use crate::slots::SlotRange;
 use crate::topology::Role;
+
+/// How long a source waits for an answer of its target.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// A guess: how long a migration without keys takes.
+const LEAST: Duration = Duration::from_millis(20);
 
 impl World {
     pub(super) fn migrate(&mut self, transfer: &Transfer) -> Result<Started, NodeError> {
@@ -40,147 +49,171 @@ impl World {
         {
             return Ok(Started::AlreadyMigrated);
         }
+        let keys = u32::try_from(source.data.count(&slots.into())).unwrap_or(u32::MAX);
         source.run.job = Some(Job {
             slots,
             destination: id.clone(),
             to,
             state: MigrationState::Running,
-            left: source.data.of(&slots.into()).len(),
+            ends_at: Instant::now() + LEAST + Duration::from_secs(1) * keys / self.pace,
+            is_connected: false,
             reason: None,
         });
+        self.sending.push(transfer.source.addr.clone());
+        self.advance_migrations();
         Ok(Started::Accepted)
     }
 
-    /// Moves the last migration of a node one step forward.
-    pub(super) fn carry_on(&mut self, source: &NodeAddr) -> Option<Migration> {
-        let pace = self.pace;
-        let job = self.nodes.get(source)?.run.job.as_ref()?;
-        let to = job.to.clone();
-        let [source, target] = self.nodes.get_disjoint_mut([source, &to]);
-        let (source, target) = (source?, target);
+    /// Does what is due by now in all migrations.
+    pub(super) fn advance_migrations(&mut self) {
+        if !self.sending.is_empty() {
+            let mut sending = std::mem::take(&mut self.sending);
+            sending.retain(|source| self.advance(source) == Some(MigrationState::Running));
+            self.sending = sending;
+        }
+    }
+
+    fn advance(&mut self, from: &NodeAddr) -> Option<MigrationState> {
+        let to = self.nodes.get(from)?.run.job.as_ref()?.to.clone();
+        let [source, target] = self.nodes.get_disjoint_mut([from, &to]);
+        let (source, target) = (source?, target?);
         let mut job = source.run.job.take()?;
-        let mut keys = 0;
-        if job.state == MigrationState::Running {
-            match obstacle(source, target.as_deref(), &job) {
-                Some(Obstacle::Wait) => {}
-                Some(Obstacle::Fail(reason)) => job.fail(reason),
-                None if job.left > 0 => {
-                    keys = pace.min(job.left);
-                    job.left -= keys;
-                }
-                None => {
-                    if let Some(target) = target {
-                        arrive(source, target, &job);
-                    }
-                    job.state = MigrationState::Succeeded;
-                }
+        if let Err(reason) = send(&mut job, from, source, target) {
+            (job.state, job.reason) = (MigrationState::Failed, Some(reason.into()));
+            if target.imports_from(from) {
+                target.abort_import();
             }
         }
-        let told = job.tell(keys);
-        source.run.job = Some(job);
-        Some(told)
-    }
-
-    /// Whether the source has sent these slots since it started.
-    pub(super) fn was_sent(&self, transfer: &Transfer) -> bool {
-        let source = self.nodes.get(&transfer.source.addr);
-        let job = source.and_then(|source| source.run.job.as_ref());
-        job.is_some_and(|job| job.slots == transfer.slots && job.state == MigrationState::Succeeded)
-    }
-
-    /// Whether the slots have arrived at the target.
-    pub(super) fn arrival(&self, transfer: &Transfer) -> Arrival {
-        let target = self.nodes.get(&transfer.target.addr);
-        match target.map(|target| &target.run) {
-            Some(run) if run.arrived != Some(transfer.slots) => Arrival::No,
-            Some(run) if run.received.contains(transfer.slots) => Arrival::Served,
-            Some(_) => Arrival::Remembered,
-            None => Arrival::No,
-        }
+        Some(source.run.job.insert(job).state)
     }
 
     /// Ends a migration. Slots that have arrived and have no new owner in a topology yet go back.
     pub(super) fn stop(&mut self, transfer: &Transfer) -> Stopped {
         let addrs = [&transfer.source.addr, &transfer.target.addr];
-        let [Some(source), target] = self.nodes.get_disjoint_mut(addrs) else {
+        let [Some(source), Some(target)] = self.nodes.get_disjoint_mut(addrs) else {
             return Stopped::NotYet;
         };
+        if target.mood != Mood::Up {
+            return Stopped::NotYet;
+        }
         let ours = |job: &Job| job.slots == transfer.slots && job.destination == transfer.target_id;
         let Some(job) = source.run.job.take_if(|job| ours(job)) else {
             return Stopped::Yes;
         };
-        if job.state != MigrationState::Succeeded || !source.is_master_of(job.slots) {
-            return Stopped::Yes;
+        if target.imports_from(addrs[0]) {
+            target.abort_import();
         }
-        match target {
-            Some(target) if target.mood == Mood::Up => {
-                for (key, value) in target.data.of(&job.slots.into()) {
-                    if source.data.get(&key) != Some(&value) {
-                        source.data.put(&key, &value);
-                    }
-                }
-                target.run.received.remove(job.slots);
-                source.run.sent.retain(|(sent, _)| *sent != job.slots);
-                source.run.closed = None;
-                Stopped::Yes
-            }
-            _ => {
-                source.run.job = Some(job);
-                Stopped::NotYet
-            }
+        if job.state == MigrationState::Succeeded && source.is_master_of(job.slots) {
+            source.data.import(&target.data, job.slots);
+            target.run.received.remove(job.slots);
+            target.run.import = None;
+            source.run.sent.retain(|(sent, _)| *sent != job.slots);
+            source.run.closed = None;
         }
+        Stopped::Yes
     }
 }
 
-enum Obstacle {
-    Wait,
-    Fail(&'static str),
-}
-
-fn obstacle(source: &mut Node, target: Option<&Node>, job: &Job) -> Option<Obstacle> {
+/// The error says why the migration fails.
+fn send(
+    job: &mut Job,
+    from: &NodeAddr,
+    source: &mut Node,
+    target: &mut Node,
+) -> Result<(), &'static str> {
+    match (source.mood, target.mood) {
+        (Mood::Down, _) => return Err("the source has ended"),
+        (Mood::Hung | Mood::Loading, _) => return Ok(()),
+        (_, Mood::Hung) if target.since.elapsed() < PATIENCE => return Ok(()),
+        (_, Mood::Up) if !target.is_full => {}
+        _ => return Err("the target takes nothing"),
+    }
+    if source.role() == Role::Slave || target.role() == Role::Slave || target.membership.is_none() {
+        return Err("one of both is not a master");
+    }
+    if !job.is_connected {
+        target.begin_import(job.slots, from)?;
+        target.data.import(&source.data, job.slots);
+        job.is_connected = true;
+    }
+    if !target.imports_from(from) {
+        return Err("the target has closed the connection");
+    }
+    if Instant::now() < job.ends_at {
+        return Ok(());
+    }
     if source.failures > 0 {
         source.failures -= 1;
-        return Some(Obstacle::Fail("it was told to fail"));
+        return Err("it was told to fail");
     }
-    if !source.is_master_of(job.slots) {
-        return Some(Obstacle::Fail("the slots have another owner now"));
-    }
-    let Some(target) = target else {
-        return Some(Obstacle::Fail("there is no such node"));
-    };
-    match target.mood {
-        Mood::Hung => return Some(Obstacle::Wait),
-        Mood::Down | Mood::Loading => return Some(Obstacle::Fail("the target takes nothing")),
-        Mood::Up => {}
-    }
-    let known = target.membership.as_ref().map(|now| now.me());
-    let fits = known.is_some_and(|me| me.id == job.destination && me.role == Role::Master);
-    (!fits).then_some(Obstacle::Fail(
-        "the target is not the master that it should be",
-    ))
-}
-
-/// All keys have arrived: from now on the target serves the slots.
-fn arrive(source: &mut Node, target: &mut Node, job: &Job) {
-    let slots = SlotSet::from(job.slots);
-    for (key, value) in source.data.of(&slots) {
-        if target.data.get(&key) != Some(&value) {
-            target.data.put(&key, &value);
-        }
-    }
+    job.state = MigrationState::Succeeded;
+    target.data.import(&source.data, job.slots);
     target.run.received.insert(job.slots);
-    target.run.arrived = Some(job.slots);
     target
         .run
         .sent
         .retain(|(sent, _)| !sent.overlaps(job.slots));
-    if target
-        .run
-        .closed
-        .is_some_and(|closed| closed.overlaps(job.slots))
-    {
-        target.run.closed = None;
+    if let Some(import) = &mut target.run.import {
+        import.state = MigrationState::Succeeded;
     }
     source.run.sent.push((job.slots, job.to.clone()));
     source.run.closed = Some(job.slots);
+    Ok(())
+}
+
+impl Node {
+    /// Its last migration. Only a master reports it.
+    pub(super) fn migration(&self) -> Result<Option<Migration>, NodeError> {
+        if self.membership.is_none() {
+            let reason = "CLUSTERDOWN The cluster is not initialized";
+            return Err(NodeError::Refused(reason.into()));
+        }
+        let job = self.run.job.as_ref();
+        Ok(job.filter(|_| self.role() == Role::Master).map(Job::report))
+    }
+
+    /// Whether these slots have arrived here.
+    pub(super) fn arrival(&self, slots: SlotRange) -> Arrival {
+        let import = self.run.import.as_ref();
+        let import = import.filter(|it| it.slots == slots && self.role() == Role::Master);
+        match import.map(|import| import.state) {
+            Some(MigrationState::Running) => Arrival::Open,
+            Some(MigrationState::Succeeded) if self.serves().contains(slots) => Arrival::Served,
+            Some(MigrationState::Succeeded) => Arrival::Remembered,
+            Some(MigrationState::Failed) | None => Arrival::No,
+        }
+    }
+
+    /// Ends an import that is running. A guess: that a running master deletes what has arrived.
+    pub(super) fn abort_import(&mut self) {
+        let deletes = self.role() == Role::Master && self.mood != Mood::Down;
+        let import = self.run.import.as_mut();
+        if let Some(import) = import.filter(|it| it.state == MigrationState::Running) {
+            import.state = MigrationState::Failed;
+            if deletes {
+                self.data.clear(import.slots.into());
+            }
+        }
+    }
+
+    /// An import replaces the keys that the node has in these slots.
+    fn begin_import(&mut self, slots: SlotRange, from: &NodeAddr) -> Result<(), &'static str> {
+        let last = self.run.import.as_ref();
+        if self.is_master_of(slots) || last.is_some_and(|it| it.state == MigrationState::Running) {
+            return Err("the target refuses the import");
+        }
+        self.data.clear(slots.into());
+        self.run.closed.take_if(|closed| closed.overlaps(slots));
+        self.run.import = Some(Import {
+            slots,
+            from: from.clone(),
+            state: MigrationState::Running,
+        });
+        Ok(())
+    }
+
+    fn imports_from(&self, source: &NodeAddr) -> bool {
+        let import = self.run.import.as_ref();
+        import.is_some_and(|it| it.from == *source && it.state == MigrationState::Running)
+    }
 }

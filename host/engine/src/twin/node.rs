@@ -8,11 +8,30 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::data::Data;
-use super::job::Job;
+use super::job::{Import, Job};
+use super::replication::Link;
 use crate::names::{NodeAddr, NodeId};
-use crate::node::{Access, NodeError, Probe, Standing};
+use crate::node::{Access, NodeError, Probe, Standing, WriteError};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Member, Pushed, Role, Topology};
+
+/// What a node's release and configuration decide.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Settings {
+    /// Whether it has `CLIENT PAUSE`, as Kvrocks has from 2.16 on.
+    pub can_pause: bool,
+    /// `use-rsid-psync`.
+    pub compares_histories: bool,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            can_pause: true,
+            compares_histories: false,
+        }
+    }
+}
 
 /// How a node reacts to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,37 +74,36 @@ impl Membership {
     }
 }
 
-/// The master from which a replica gets its data.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Link {
-    pub(super) master: NodeAddr,
-    pub(super) since: Instant,
-}
-
 /// The state that ends with the process.
 #[derive(Debug, Default)]
 pub(super) struct Run {
     pub(super) link: Option<Link>,
-    /// The last migration from here.
+    /// The last migration from here, and the last one to here.
     pub(super) job: Option<Job>,
+    pub(super) import: Option<Import>,
     /// Slots whose keys are at another node, and that no topology gives to that node yet.
     pub(super) sent: Vec<(SlotRange, NodeAddr)>,
     /// Slots that this node has received, and that no topology gives to it yet.
     pub(super) received: SlotSet,
-    /// The slots that arrived last, whatever happened to them since.
-    pub(super) arrived: Option<SlotRange>,
     /// The slots that were sent away last. They accept no writes here until they come back, whatever a
     /// topology says.
     pub(super) closed: Option<SlotRange>,
-    /// Whether the node has deleted its topology from its disk.
+    /// Whether the node keeps no topology on its disk.
     pub(super) is_volatile: bool,
     pub(super) paused_until: Option<Instant>,
+    /// It answers nothing while it waits for its replication to stop.
+    busy_until: Option<Instant>,
 }
 
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) password: Option<Zeroizing<String>>,
+    pub(super) settings: Settings,
     pub(super) mood: Mood,
+    /// When its mood last changed.
+    pub(super) since: Instant,
+    pub(super) is_cut_off: bool,
+    pub(super) is_full: bool,
     pub(super) refuses_pushes: bool,
     pub(super) losses: VecDeque<Lost>,
     /// How many of the next migrations from here fail.
@@ -93,33 +111,79 @@ pub(super) struct Node {
     pub(super) lag: Duration,
     pub(super) data: Data,
     pub(super) membership: Option<Membership>,
-    /// Whether it is kept from its master.
+    pub(super) has_topology_on_disk: bool,
+    /// Whether its topology names a master that does not exist.
     pub(super) is_held: bool,
-    /// How often it was restarted.
-    starts: u64,
+    /// How often it was started.
+    pub(super) starts: u64,
+    /// Grows whenever it closes the connections of its replicas.
+    pub(super) feed: u64,
     pub(super) run: Run,
 }
 
 impl Node {
-    pub(super) fn new(password: Option<Zeroizing<String>>) -> Self {
-        Self {
+    pub(super) fn new(password: Option<Zeroizing<String>>, settings: Settings) -> Self {
+        let mut node = Self {
             password,
-            mood: Mood::Up,
+            settings,
+            mood: Mood::Down,
+            since: Instant::now(),
+            is_cut_off: false,
+            is_full: false,
             refuses_pushes: false,
             losses: VecDeque::new(),
             failures: 0,
             lag: Duration::ZERO,
             data: Data::default(),
             membership: None,
+            has_topology_on_disk: false,
             is_held: false,
             starts: 0,
+            feed: 0,
             run: Run::default(),
-        }
+        };
+        node.start();
+        node
     }
 
-    /// Whether it answers now; false while it hangs.
+    pub(super) fn turn(&mut self, mood: Mood) {
+        (self.mood, self.since) = (mood, Instant::now());
+    }
+
+    /// Starts a new process with what is on the disk.
+    pub(super) fn start(&mut self) {
+        if !self.has_topology_on_disk {
+            (self.membership, self.is_held) = (None, false);
+        }
+        if self.settings.compares_histories {
+            self.data.mark_start();
+        }
+        self.starts += 1;
+        self.feed += 1;
+        self.run = Run::default();
+        self.turn(Mood::Up);
+        self.link_up();
+    }
+
+    pub(super) fn heal(&mut self) {
+        match self.mood {
+            Mood::Down => self.start(),
+            _ => self.turn(Mood::Up),
+        }
+        (self.is_cut_off, self.is_full, self.refuses_pushes) = (false, false, false);
+        self.losses.clear();
+        self.failures = 0;
+        self.lag = Duration::ZERO;
+    }
+
+    pub(super) fn busy_until(&self) -> Option<Instant> {
+        self.run.busy_until.filter(|until| Instant::now() < *until)
+    }
+
+    /// Whether it answers the engine now.
     pub(super) fn answers(&self, access: &Access) -> Result<bool, NodeError> {
         match self.mood {
+            _ if self.is_cut_off => Ok(false),
             Mood::Down => Err(NodeError::Unreachable("connection refused".into())),
             Mood::Hung => Ok(false),
             _ if self.password != access.password => Err(NodeError::Password(
@@ -130,7 +194,7 @@ impl Node {
                 .into(),
             )),
             Mood::Loading => Err(NodeError::Loading),
-            Mood::Up => Ok(true),
+            Mood::Up => Ok(self.busy_until().is_none()),
         }
     }
 
@@ -144,16 +208,29 @@ impl Node {
         membership.is_some_and(|membership| membership.me().slots.contains(slots))
     }
 
+    pub(super) fn is_linked(&self) -> bool {
+        self.mood != Mood::Down && self.run.link.as_ref().is_some_and(Link::is_up)
+    }
+
     pub(super) fn probe(&self) -> Probe {
         let membership = self.membership.as_ref();
         let standing = membership.map_or(Standing::Outside, |membership| {
             Standing::At(membership.topology.version)
         });
+        // The engine tries no write at a master without slots.
+        let is_tried = membership.is_some_and(|it| !it.me().slots.is_empty());
+        let refuses = self.is_full && (is_tried || self.role() == Role::Slave);
+        let link = self.run.link.as_ref();
         Probe {
             id: membership.map(|membership| membership.me().id.clone()),
-            is_linked: self.run.link.is_some() && !self.is_held,
+            is_linked: self.is_linked(),
+            last_contact_s: link.map(|link| link.heard.elapsed().as_secs()),
             is_held: self.is_held,
             process: Some(self.starts.to_string()),
+            write_error: refuses.then(|| WriteError {
+                reason: "its disk is full".into(),
+                is_storage: true,
+            }),
             ..Probe::new(standing, self.role(), self.data.sequence())
         }
     }
@@ -207,9 +284,8 @@ impl Node {
         }
     }
 
-    /// Applies a topology; `history` is a number that no data has yet.
-    pub(super) fn take_over(&mut self, id: &NodeId, topology: Arc<Topology>, history: u64) {
-        let was = self.membership.as_ref().map(|now| now.me().role);
+    /// Applies a topology. As a replica, the node follows nobody if it `is_held`.
+    pub(super) fn apply(&mut self, id: &NodeId, topology: Arc<Topology>, is_held: bool) {
         let Some(me) = topology.members.iter().position(|member| member.id == *id) else {
             return;
         };
@@ -219,30 +295,23 @@ impl Node {
             given.insert(sent);
         }
         self.run.received = SlotSet::default();
-        let role = membership.me().role;
-        if role == Role::Master {
-            self.is_held = false;
+        let is_master = membership.me().role == Role::Master;
+        if is_master {
             self.data.clear(given.without(&membership.me().slots));
-        }
-        if role == Role::Master && was != Some(Role::Master) {
-            self.data.branch(history);
-        }
-        if role == Role::Slave && was != Some(Role::Slave) {
+        } else {
+            // A guess: that a replica forgets which slots it has forbidden.
             self.run.closed = None;
-            self.run.job = None;
         }
+        self.is_held = is_held && !is_master;
         self.membership = Some(membership);
+        self.persist(!self.run.is_volatile);
         self.link_up();
     }
 
-    /// Forgets what only the process knew, as after a restart.
-    pub(super) fn forget_the_run(&mut self) {
-        if self.run.is_volatile {
-            self.membership = None;
-        }
-        self.starts += 1;
-        self.run = Run::default();
-        self.link_up();
+    /// Writes its topology to its disk, or deletes it there. On a full disk, the file is left empty.
+    pub(super) fn persist(&mut self, persist: bool) {
+        self.run.is_volatile = !persist;
+        self.has_topology_on_disk = persist && !self.is_full;
     }
 
     /// Forgets the cluster. A replica also loses its data.
@@ -252,6 +321,7 @@ impl Node {
         }
         self.membership = None;
         self.is_held = false;
+        self.feed += 1;
         self.run = Run::default();
     }
 
@@ -259,13 +329,15 @@ impl Node {
     fn link_up(&mut self) {
         let membership = self.membership.as_ref();
         let master = membership.and_then(|membership| {
-            let id = membership.me().master.as_ref()?;
-            Some(membership.get(id)?.addr.clone())
+            let master = membership.get(membership.me().master.as_ref()?)?;
+            Some((!self.is_held).then(|| master.addr.clone()))
         });
-        let linked = self.run.link.as_ref().map(|link| &link.master);
-        if linked != master.as_ref() {
-            let since = Instant::now();
-            self.run.link = master.map(|master| Link { master, since });
+        if self.run.link.as_ref().map(|link| &link.master) == master.as_ref() {
+            return;
         }
+        self.run.busy_until = self.run.link.as_ref().and_then(Link::sleeps_until);
+        self.feed += u64::from(master.is_some());
+        let from = self.busy_until().unwrap_or_else(Instant::now);
+        self.run.link = master.map(|master| Link::new(master, from));
     }
 }

@@ -3,54 +3,62 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::time::{Instant, timeout_at};
+use rand::Rng;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Twin;
 use super::node::{Mood, Node};
 use super::world::World;
 use crate::engine::Engine;
-use crate::migration::{Arrival, Migration, Started, Stopped, Transfer};
+use crate::forks::Comparison;
+use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Access, Fitness, NodeError, Probe, Statistics};
 use crate::slots::SlotSet;
-use crate::topology::{Pushed, Role, Topology};
+use crate::topology::{Pushed, Topology};
+
+/// How long a request is under way at most in a seeded network, in milliseconds.
+const MOST_DELAY_MS: u64 = 4;
 
 impl Twin {
     /// Runs an action that concerns one node alone.
-    async fn on<T>(&self, node: &Access, act: impl FnOnce(&mut Node) -> T) -> Result<T, NodeError> {
+    pub(super) async fn on<T>(
+        &self,
+        node: &Access,
+        act: impl FnOnce(&mut Node) -> T,
+    ) -> Result<T, NodeError> {
         self.at(node, |world| {
-            world.node_mut(&node.addr).map(act).ok_or_else(gone)
+            world.nodes.get_mut(&node.addr).map(act).ok_or_else(gone)
         })
         .await
     }
 
     /// Runs an action at a node, as soon as the node answers.
-    async fn at<T>(
+    pub(super) async fn at<T>(
         &self,
         node: &Access,
         act: impl FnOnce(&mut World) -> Result<T, NodeError>,
     ) -> Result<T, NodeError> {
-        {
-            let mut world = self.world.lock();
-            if world.asked(node)?.is_some() {
-                return act(&mut world);
-            }
+        if let Some(delays) = &self.delays {
+            let ms = delays.lock().random_range(0..=MOST_DELAY_MS);
+            sleep(Duration::from_millis(ms)).await;
         }
         let give_up = Instant::now() + self.patience;
         loop {
             // This comes before the check, so that no release is missed.
             let released = self.released.notified();
-            tokio::pin!(released);
-            released.as_mut().enable();
-            {
+            let busy_until = {
                 let mut world = self.world.lock();
-                if world.asked(node)?.is_some() {
+                let asked = world.current(&node.addr).ok_or_else(gone)?;
+                if asked.answers(node)? {
                     return act(&mut world);
                 }
-            }
-            if timeout_at(give_up, released).await.is_err() {
+                asked.busy_until()
+            };
+            if Instant::now() >= give_up {
                 return Err(NodeError::Unreachable("no answer in time".into()));
             }
+            let _ = timeout_at(busy_until.map_or(give_up, |it| it.min(give_up)), released).await;
         }
     }
 }
@@ -58,48 +66,33 @@ impl Twin {
 #[async_trait]
 impl Engine for Twin {
     async fn inspect(&self, node: &Access) -> Result<Fitness, NodeError> {
-        self.at(node, |world| {
-            let node = world.nodes.get(&node.addr).ok_or_else(gone)?;
-            Ok(Fitness {
-                id: None,
-                in_cluster: node.membership.is_some(),
-                is_empty: node.data.is_empty(),
-            })
+        let digits = node.addr.host().replace('.', "a");
+        let id = format!("{digits:0>40}").parse().ok();
+        self.on(node, |node| Fitness {
+            id: id.filter(|_| self.delays.is_some()),
+            in_cluster: node.membership.is_some(),
+            is_empty: node.data.is_empty(),
         })
         .await
     }
 
     async fn probe(&self, node: &Access) -> Result<Probe, NodeError> {
-        self.at(node, |world| {
-            world.catch_up(&node.addr);
-            let node = world.nodes.get(&node.addr).ok_or_else(gone)?;
-            let master = node.run.link.as_ref();
-            let master = master.and_then(|link| world.nodes.get(&link.master));
-            let mut probe = node.probe();
-            probe.is_linked &= master.is_some_and(|it| matches!(it.mood, Mood::Up | Mood::Hung));
-            Ok(probe)
-        })
-        .await
+        self.on(node, |node| node.probe()).await
     }
 
     async fn has_ended(&self, addr: &NodeAddr) -> bool {
-        let world = self.world.lock();
-        world
-            .nodes
-            .get(addr)
-            .is_some_and(|it| it.mood == Mood::Down)
+        self.look(addr, |it| it.mood == Mood::Down && !it.is_cut_off) == Some(true)
     }
 
     async fn hangs_up(&self, addr: &NodeAddr) {
-        let process = || {
-            let world = self.world.lock();
-            let running = world.nodes.get(addr).filter(|it| it.mood != Mood::Down);
-            running.and_then(|node| node.probe().process)
+        let process = |node: &Node| (node.mood != Mood::Down).then_some(node.starts);
+        let Some(connected) = self.look(addr, process).flatten() else {
+            return;
         };
-        let connected = process();
+        let has_hung_up = |node: &Node| !node.is_cut_off && process(node) != Some(connected);
         loop {
             let released = self.released.notified();
-            if connected.is_none() || process() != connected {
+            if self.look(addr, has_hung_up) == Some(true) {
                 return;
             }
             released.await;
@@ -107,12 +100,35 @@ impl Engine for Twin {
     }
 
     async fn hold(&self, node: &Access) -> Result<(), NodeError> {
-        self.on(node, |node| node.is_held = node.role() == Role::Slave)
+        self.follow_nobody(node).await
+    }
+
+    async fn release(&self, node: &Access, topology: &Topology) -> Result<(), NodeError> {
+        self.follow_again(node, topology).await
+    }
+
+    async fn compare(
+        &self,
+        master: &Access,
+        replica: &Access,
+        from: u64,
+    ) -> Result<Option<Comparison>, NodeError> {
+        let ours = self.on(replica, |node| node.data.clone()).await?;
+        self.on(master, |node| Some(ours.compare(&node.data, from)))
             .await
     }
 
-    async fn release(&self, node: &Access, _: &Topology) -> Result<(), NodeError> {
-        self.on(node, |node| node.is_held = false).await
+    async fn resync(
+        &self,
+        replica: &Access,
+        master: &Access,
+        topology: &Topology,
+    ) -> Result<u64, NodeError> {
+        self.force_full_sync(replica, master, topology).await
+    }
+
+    async fn has_resynced(&self, replica: &Access, mark: u64) -> Result<bool, NodeError> {
+        self.on(replica, |node| !node.data.is_padded_at(mark)).await
     }
 
     async fn persists_topology(&self, node: &Access) -> Result<bool, NodeError> {
@@ -120,26 +136,18 @@ impl Engine for Twin {
     }
 
     async fn persist_topology(&self, node: &Access, persist: bool) -> Result<(), NodeError> {
-        self.on(node, |node| node.run.is_volatile = !persist).await
+        self.on(node, |node| node.persist(persist)).await
     }
 
     async fn topology(&self, node: &Access) -> Result<Option<Topology>, NodeError> {
-        self.at(node, |world| {
-            let node = world.nodes.get(&node.addr).ok_or_else(gone)?;
-            Ok(node.membership.as_ref().map(|membership| Topology {
-                version: membership.topology.version,
-                members: membership.topology.members.clone(),
-                removed: vec![],
-                in_motion: SlotSet::default(),
-                appointed: vec![],
-                pasts: vec![],
-            }))
+        self.on(node, |node| {
+            Some(Topology::clone(&node.membership.as_ref()?.topology))
         })
         .await
     }
 
     async fn compares_histories(&self, node: &Access) -> Result<bool, NodeError> {
-        self.at(node, |_| Ok(true)).await
+        self.on(node, |node| node.settings.compares_histories).await
     }
 
     async fn push(
@@ -149,8 +157,7 @@ impl Engine for Twin {
         topology: &Topology,
         force: bool,
     ) -> Result<Pushed, NodeError> {
-        self.at(node, |world| world.push(&node.addr, id, topology, force))
-            .await
+        self.tell(node, id, topology, force).await
     }
 
     async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError> {
@@ -159,19 +166,22 @@ impl Engine for Twin {
     }
 
     async fn carry_on(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError> {
-        let source = &transfer.source;
-        self.at(source, |world| Ok(world.carry_on(&source.addr)))
-            .await
+        self.on(&transfer.source, |node| node.migration()).await?
     }
 
     async fn arrival(&self, transfer: &Transfer) -> Result<Arrival, NodeError> {
-        self.at(&transfer.target, |world| Ok(world.arrival(transfer)))
+        self.on(&transfer.target, |node| node.arrival(transfer.slots))
             .await
     }
 
+    async fn abort_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
+        self.on(&transfer.target, Node::abort_import).await
+    }
+
     async fn was_sent(&self, transfer: &Transfer) -> Result<bool, NodeError> {
-        self.at(&transfer.source, |world| Ok(world.was_sent(transfer)))
-            .await
+        let last = self.carry_on(transfer).await?;
+        Ok(last
+            .is_some_and(|it| it.slots == transfer.slots && it.state == MigrationState::Succeeded))
     }
 
     async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError> {
@@ -180,49 +190,38 @@ impl Engine for Twin {
     }
 
     async fn statistics(&self, node: &Access, slots: &SlotSet) -> Result<Statistics, NodeError> {
-        self.at(node, |world| {
-            world.catch_up(&node.addr);
-            let node = world.nodes.get(&node.addr).ok_or_else(gone)?;
-            Ok(Statistics {
-                keys: Some(node.data.of(slots).len() as u64),
-                ..Statistics::default()
-            })
+        self.on(node, |node| Statistics {
+            keys: Some(node.data.count(slots) as u64),
+            ..Statistics::default()
         })
         .await
     }
 
     async fn pause(&self, node: &Access, time: Duration) -> Result<(), NodeError> {
-        self.at(node, |world| {
-            let node = world.node_mut(&node.addr).ok_or_else(gone)?;
+        self.on(node, |node| {
+            if !node.settings.can_pause {
+                let reason = "cannot pause its writes: that needs Kvrocks 2.16 or later";
+                return Err(NodeError::TooOld(reason.into()));
+            }
             node.run.paused_until = Some(Instant::now() + time);
             Ok(())
         })
-        .await
+        .await?
     }
 
     async fn resume(&self, node: &Access) -> Result<(), NodeError> {
-        self.at(node, |world| {
-            world
-                .node_mut(&node.addr)
-                .ok_or_else(gone)?
-                .run
-                .paused_until = None;
-            Ok(())
-        })
-        .await
+        self.on(node, |node| node.run.paused_until = None).await
     }
 
     async fn reset(&self, node: &Access) -> Result<(), NodeError> {
         self.at(node, |world| {
-            world.deliver_from(&node.addr);
-            world.node_mut(&node.addr).ok_or_else(gone)?.reset();
-            Ok(())
+            world.change(&node.addr, Node::reset).ok_or_else(gone)
         })
         .await
     }
 }
 
 /// Nodes are never taken out of the network.
-fn gone() -> NodeError {
+pub(super) fn gone() -> NodeError {
     NodeError::Unreachable("no route to host".into())
 }

@@ -1,18 +1,15 @@
 //! All nodes, and the data that flows between them.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use zeroize::Zeroizing;
+use super::node::Node;
+use crate::names::NodeAddr;
+use crate::topology::Topology;
 
-use super::node::{Lost, Mood, Node};
-use crate::names::{NodeAddr, NodeId};
-use crate::node::{Access, NodeError};
-use crate::topology::{Pushed, Topology};
-
-/// How many keys a step of a migration moves, unless a test says otherwise.
-const PACE: usize = 100;
+/// How many keys a migration moves in a second, unless a test says otherwise: the default of `migrate-speed`.
+const PACE: u32 = 4_096;
 /// How many topologies are kept, so that nodes with the same one share it.
 const SHARED: usize = 8;
 /// The network of the nodes' addresses, 10.0.0.0/8, and their port.
@@ -22,10 +19,12 @@ const PORT: u16 = 6_666;
 pub(super) struct World {
     pub(super) nodes: HashMap<NodeAddr, Node>,
     /// For each node, all that have ever followed it.
-    followers: HashMap<NodeAddr, HashSet<NodeAddr>>,
-    pub(super) pace: usize,
-    /// Numbers the nodes and their histories.
-    numbers: u64,
+    followers: HashMap<NodeAddr, BTreeSet<NodeAddr>>,
+    /// The sources of running migrations.
+    pub(super) sending: Vec<NodeAddr>,
+    pub(super) pace: u32,
+    /// Numbers the nodes.
+    count: u32,
     recent: VecDeque<Arc<Topology>>,
 }
 
@@ -34,114 +33,88 @@ impl Default for World {
         Self {
             nodes: HashMap::new(),
             followers: HashMap::new(),
+            sending: vec![],
             pace: PACE,
-            numbers: 0,
+            count: 0,
             recent: VecDeque::new(),
         }
     }
 }
 
 impl World {
-    pub(super) fn add(&mut self, password: Option<Zeroizing<String>>) -> NodeAddr {
+    pub(super) fn add(&mut self, node: Node) -> NodeAddr {
         loop {
-            let number = self.number();
-            let ip = Ipv4Addr::from(NETWORK | (number as u32 & 0x00ff_ffff));
+            self.count += 1;
+            let ip = Ipv4Addr::from(NETWORK | self.count);
             // An IPv4 address with a port is always valid.
-            if let Ok(addr) = format!("{ip}:{PORT}").parse::<NodeAddr>()
-                && !self.nodes.contains_key(&addr)
-            {
-                self.nodes.insert(addr.clone(), Node::new(password));
+            if let Ok(addr) = format!("{ip}:{PORT}").parse::<NodeAddr>() {
+                self.nodes.insert(addr.clone(), node);
                 return addr;
             }
         }
     }
 
-    pub(super) fn node_mut(&mut self, addr: &NodeAddr) -> Option<&mut Node> {
+    /// A node, after all that is due has happened to it.
+    pub(super) fn current(&mut self, addr: &NodeAddr) -> Option<&mut Node> {
+        self.advance_migrations();
+        self.replicate(addr);
         self.nodes.get_mut(addr)
     }
 
-    /// The node that gets a request, if it answers now; none while it hangs.
-    pub(super) fn asked(&mut self, access: &Access) -> Result<Option<&mut Node>, NodeError> {
-        let node = self.nodes.get_mut(&access.addr);
-        let node = node.ok_or_else(|| NodeError::Unreachable("no route to host".into()))?;
-        Ok(node.answers(access)?.then_some(node))
-    }
-
-    /// Gives a replica the writes that are due from its master.
-    pub(super) fn catch_up(&mut self, addr: &NodeAddr) {
-        let link = self.nodes.get(addr).and_then(|node| node.run.link.clone());
-        let Some(link) = link else {
-            return;
-        };
-        let [replica, master] = self.nodes.get_disjoint_mut([addr, &link.master]);
-        if let (Some(replica), Some(master)) = (replica, master)
-            && replica.mood == Mood::Up
-            && !replica.is_held
-            && master.mood == Mood::Up
-        {
-            let lag = replica.lag;
-            replica.data.follow(&master.data, lag, link.since);
-        }
-    }
-
-    /// Gives all replicas of a node the writes that are due from it.
-    pub(super) fn deliver_from(&mut self, addr: &NodeAddr) {
-        let follows = |node: &Node| node.run.link.as_ref().is_some_and(|l| l.master == *addr);
-        let mut followers = self.followers.get(addr).cloned().unwrap_or_default();
-        followers.retain(|it| self.nodes.get(it).is_some_and(follows));
-        for follower in followers {
-            self.catch_up(&follower);
-        }
-    }
-
-    pub(super) fn push(
+    /// Changes a node in a way that other nodes notice. What was due before happens first.
+    pub(super) fn change<T>(
         &mut self,
         addr: &NodeAddr,
-        id: &NodeId,
-        topology: &Topology,
-        force: bool,
-    ) -> Result<Pushed, NodeError> {
-        let unreachable = || NodeError::Unreachable("the connection broke".into());
-        let node = self.nodes.get_mut(addr).ok_or_else(unreachable)?;
-        let lost = node.losses.pop_front();
-        if lost == Some(Lost::Request) {
-            return Err(unreachable());
+        change: impl FnOnce(&mut Node) -> T,
+    ) -> Option<T> {
+        self.settle(addr);
+        let node = self.nodes.get_mut(addr)?;
+        let result = change(node);
+        if let Some(master) = node.run.link.as_ref().and_then(|link| link.master.clone()) {
+            self.followers
+                .entry(master)
+                .or_default()
+                .insert(addr.clone());
         }
-        let pushed = node.considers(id, topology, force)?;
-        if pushed == Pushed::Changed {
-            self.catch_up(addr);
-            self.deliver_from(addr);
-            let topology = self.shared(topology);
-            let history = self.number();
-            if let Some(node) = self.nodes.get_mut(addr) {
-                node.take_over(id, topology, history);
-                if let Some(link) = &node.run.link {
-                    self.followers
-                        .entry(link.master.clone())
-                        .or_default()
-                        .insert(addr.clone());
-                }
-            }
-        }
-        match lost {
-            Some(Lost::Answer) => Err(unreachable()),
-            _ => Ok(pushed),
-        }
-    }
-
-    fn number(&mut self) -> u64 {
-        self.numbers += 1;
-        self.numbers
+        self.settle(addr);
+        Some(result)
     }
 
     /// One shared copy for all nodes that have the same topology.
-    fn shared(&mut self, topology: &Topology) -> Arc<Topology> {
-        if let Some(known) = self.recent.iter().find(|known| ***known == *topology) {
+    pub(super) fn shared(&mut self, topology: &Topology) -> Arc<Topology> {
+        let same =
+            |it: &&Arc<Topology>| it.version == topology.version && it.members == topology.members;
+        if let Some(known) = self.recent.iter().find(same) {
             return known.clone();
         }
-        let shared = Arc::new(topology.clone());
+        let shared = Arc::new(Topology {
+            version: topology.version,
+            members: topology.members.clone(),
+            ..Topology::default()
+        });
         self.recent.push_front(shared.clone());
         self.recent.truncate(SHARED);
         shared
+    }
+
+    /// Does what is due at a node and its replicas.
+    fn settle(&mut self, addr: &NodeAddr) {
+        self.current(addr);
+        for follower in self.followers.get(addr).cloned().unwrap_or_default() {
+            self.replicate(&follower);
+        }
+    }
+
+    fn replicate(&mut self, addr: &NodeAddr) {
+        let Some(link) = self.nodes.get(addr).and_then(|it| it.run.link.as_ref()) else {
+            return;
+        };
+        let [replica, master] = match link.master.clone() {
+            Some(master) => self.nodes.get_disjoint_mut([addr, &master]),
+            None => [self.nodes.get_mut(addr), None],
+        };
+        if let Some(replica) = replica {
+            replica.replicate(master.as_deref());
+        }
     }
 }

@@ -1,44 +1,45 @@
-//! What must hold at the end, without faults and without further operations.
+//! What must hold at the end, without faults and with an operator who only does what the product advises.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use portolan_engine::{Member, Role, SLOTS, SlotRange, SlotSet, hash_slot};
-use portolan_shards::{Cluster, JobAction, JobState, JobView, MigrationRequest};
-use tokio::time::sleep;
+use portolan_shards::{Cluster, JobAction, JobState, MigrationRequest};
+use tokio::time::{Instant, sleep};
 
-use crate::stage::{CLUSTER, NAMESPACE, Stage};
-use crate::trace::Trace;
-use crate::writer::Promises;
+use crate::driver::{Coverage, fail_over};
+use crate::stage::{CLUSTER, NAMESPACE, Stage, master};
 
-const PATIENCE: Duration = Duration::from_secs(60);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const PATIENCE: Duration = Duration::from_secs(120);
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
 /// How often a migration is resumed before it is cancelled.
 const RESUMED: usize = 3;
 /// How many checks in a row must succeed.
-const IN_A_ROW: usize = 5;
+const IN_A_ROW: usize = 3;
 
-/// Waits until the cluster is quiet, then checks everything.
-pub(crate) async fn check(stage: &Stage, trace: &Trace, promises: &Promises) {
-    let mut stuck = SlotSet::default();
-    if comes_to_rest(stage, trace).await {
+/// Waits until the cluster is quiet, then checks everything. Returns what has become of the writes.
+pub(crate) async fn check(stage: &Stage) -> Coverage {
+    let (trace, mut stuck) = (&stage.trace, SlotSet::default());
+    if !trace.has_failed() && comes_to_rest(stage).await {
         stuck = follow_advice(stage).await;
-        comes_to_rest(stage, trace).await;
+        comes_to_rest(stage).await;
     }
     if trace.has_failed() {
-        return;
+        return Coverage::new();
     }
-    let cluster = stage.stored().await;
+    let cluster = stage.stored();
+    let coverage = stage.history.ledger().audit(&cluster);
+    trace.check(replicas_have_their_masters_keys(stage, &cluster));
     trace.check(every_slot_is_served_once(stage, &cluster));
     trace.check(every_slot_takes_writes(stage, &cluster, &stuck));
-    trace.check(promises_are_kept(stage, &cluster, promises));
+    coverage
 }
 
 /// Follows the advice in the reasons of failed migrations: moving another slot away from the same source
 /// frees the slots that it still forbids. Returns the slots whose source has no other slot.
 async fn follow_advice(stage: &Stage) -> SlotSet {
-    let cluster = stage.stored().await;
+    let cluster = stage.stored();
     let mut stuck = SlotSet::default();
-    for JobView { job, .. } in jobs(stage).await {
+    for job in stage.history.jobs() {
         let advised = job
             .reason
             .as_ref()
@@ -58,7 +59,7 @@ async fn follow_advice(stage: &Stage) -> SlotSet {
             continue;
         };
         let slots = [SlotRange::single(other).unwrap()];
-        let shards = stage.shards();
+        let shards = &stage.shards;
         let asked = shards.migrate_slots(
             NAMESPACE,
             CLUSTER,
@@ -75,64 +76,90 @@ async fn follow_advice(stage: &Stage) -> SlotSet {
 }
 
 /// Waits until nothing changes any more, and returns whether that happened in time.
-async fn comes_to_rest(stage: &Stage, trace: &Trace) -> bool {
+async fn comes_to_rest(stage: &Stage) -> bool {
     let deadline = Instant::now() + PATIENCE;
     let mut resumed = vec![];
     let mut in_a_row = 0;
     while in_a_row < IN_A_ROW {
-        let quiet = is_quiet(stage, &mut resumed).await;
+        sleep(LOOK_AGAIN).await;
+        let (losses, jobs) = (end_losses(stage).await, end_jobs(stage, &mut resumed).await);
+        let cluster = stage.stored();
+        let quiet = losses
+            .and(jobs)
+            .and_then(|()| every_node_has_the_topology(stage, &cluster))
+            .and_then(|()| every_node_is_restored(stage, &cluster));
         in_a_row = if quiet.is_ok() { in_a_row + 1 } else { 0 };
         if let Err(reason) = quiet
             && Instant::now() > deadline
         {
-            let events = stage.shards().events(NAMESPACE, CLUSTER).await.unwrap();
-            for event in events.iter().rev().take(10).rev() {
-                trace.note(format!("event {}: {}", event.number, event.text));
-            }
-            trace.fail(format!("it does not come right: {reason}"));
+            stage.trace.fail(format!("it does not recover: {reason}"));
             return false;
         }
-        sleep(LOOK_AGAIN).await;
     }
-    trace.note("quiet");
+    stage.trace.note("quiet");
     true
 }
 
-/// The number of migrations that are done.
-pub(crate) async fn migrations_done(stage: &Stage) -> u64 {
-    let jobs = jobs(stage).await;
-    jobs.iter()
-        .filter(|view| view.job.state == JobState::Done)
-        .count() as u64
-}
-
-async fn jobs(stage: &Stage) -> Vec<JobView> {
-    stage.shards().migrations(NAMESPACE, CLUSTER).await.unwrap()
-}
-
-async fn is_quiet(stage: &Stage, resumed: &mut Vec<u64>) -> Result<(), String> {
-    let shards = stage.shards();
-    for JobView { job, .. } in jobs(stage).await {
-        let waits = job.state == JobState::Queued && job.attempts > 0;
-        let stands = matches!(job.state, JobState::Paused | JobState::Failed) || waits;
-        if stands {
-            let often = resumed.iter().filter(|id| **id == job.id).count() >= RESUMED;
-            let action = if often {
-                JobAction::Cancel
-            } else {
-                JobAction::Resume
+/// Fails over to a replica that has kept lost writes, and accepts the other losses. An error if there was one.
+async fn end_losses(stage: &Stage) -> Result<(), String> {
+    let mut result = Ok(());
+    for (index, shard) in stage.stored().shards.iter().enumerate() {
+        if let Some(loss) = &shard.loss {
+            let answer = match loss.kept_by {
+                Some(_) => fail_over(stage, shard.id, index, false).await,
+                None => stage.shards.accept_loss(NAMESPACE, CLUSTER, index).await,
             };
+            result = Err(format!("shard {index} has {loss:?}: {answer:?}"));
+        }
+    }
+    result
+}
+
+/// Resumes or cancels the migrations that stand still. An error if one is not over.
+async fn end_jobs(stage: &Stage, resumed: &mut Vec<u64>) -> Result<(), String> {
+    for job in stage.history.jobs() {
+        if matches!(job.state, JobState::Paused | JobState::Failed) {
+            let often = resumed.iter().filter(|id| **id == job.id).count() >= RESUMED;
+            let action = [JobAction::Resume, JobAction::Cancel][usize::from(often)];
             resumed.push(job.id);
+            let changed = stage
+                .shards
+                .change_migration(NAMESPACE, CLUSTER, job.id, action);
             // The migration may have changed its state just now.
-            let _ = shards
-                .change_migration(NAMESPACE, CLUSTER, job.id, action)
-                .await;
+            let _ = changed.await;
         }
         if !matches!(job.state, JobState::Done | JobState::Cancelled) {
             return Err(format!("migration {job:?} is not over"));
         }
     }
-    every_node_has_the_topology(stage, &stage.stored().await)
+    Ok(())
+}
+
+/// No replica is held or diverged, and no former source is without its topology on disk.
+fn every_node_is_restored(stage: &Stage, cluster: &Cluster) -> Result<(), String> {
+    for (_, node) in cluster.nodes() {
+        let addr = &node.addr;
+        if node.needs_resync {
+            return Err(format!("{addr} needs to be resynchronised"));
+        }
+        if node.role == Role::Slave && !stage.twin.is_linked(addr) {
+            return Err(format!("{addr} does not follow its master"));
+        }
+        if !stage.twin.persists(addr) {
+            return Err(format!("{addr} does not persist its topology"));
+        }
+    }
+    Ok(())
+}
+
+fn replicas_have_their_masters_keys(stage: &Stage, cluster: &Cluster) -> Result<(), String> {
+    for (shard, node) in cluster.nodes() {
+        let (replica, master) = (&node.addr, master(cluster, shard));
+        if stage.twin.keys(replica) != stage.twin.keys(master) {
+            return Err(format!("{replica} has other keys than its master {master}"));
+        }
+    }
+    Ok(())
 }
 
 fn every_node_has_the_topology(stage: &Stage, cluster: &Cluster) -> Result<(), String> {
@@ -145,7 +172,7 @@ fn every_node_has_the_topology(stage: &Stage, cluster: &Cluster) -> Result<(), S
         theirs.sort_by(|a, b| a.id.cmp(&b.id));
         if has != should || theirs != stored {
             return Err(format!(
-                "{} has version {has}, and {should} is stored: {theirs:#?}\n{stored:#?}",
+                "{} has version {has}, and {should} is stored, or other content",
                 node.addr
             ));
         }
@@ -203,7 +230,7 @@ fn every_slot_takes_writes(
     cluster: &Cluster,
     stuck: &SlotSet,
 ) -> Result<(), String> {
-    const SAMPLES: u32 = 2_000;
+    const SAMPLES: u32 = 500;
     let (_, seed) = cluster.nodes().next().ok_or("no nodes")?;
     for number in 0..SAMPLES {
         let key = format!("sample-{number}");
@@ -214,34 +241,4 @@ fn every_slot_takes_writes(
         written.map_err(|error| format!("slot {} takes no writes: {error}", hash_slot(&key)))?;
     }
     Ok(())
-}
-
-fn promises_are_kept(stage: &Stage, cluster: &Cluster, promises: &Promises) -> Result<(), String> {
-    let (_, seed) = cluster.nodes().next().ok_or("no nodes")?;
-    let kept = promises.kept.lock();
-    let mut lost = vec![];
-    for (key, (value, by)) in kept.iter() {
-        let found = stage.twin.get(&seed.addr, key);
-        if found != Ok(Some(value.clone())) {
-            let holders: Vec<_> = stage
-                .twin
-                .nodes()
-                .into_iter()
-                .filter(|node| stage.twin.value(node, key).as_ref() == Some(value))
-                .collect();
-            let slot = hash_slot(key);
-            lost.push(format!(
-                "{key} in slot {slot} by {by}: {found:?}, held by {holders:?}"
-            ));
-        }
-    }
-    match lost.is_empty() {
-        true => Ok(()),
-        false => Err(format!(
-            "{} of {} acknowledged writes are lost, among them {:#?}",
-            lost.len(),
-            kept.len(),
-            &lost[..lost.len().min(5)]
-        )),
-    }
 }

@@ -1,26 +1,37 @@
 //! What must hold for each state of the store, and for each step from one state to the next.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use portolan_consensus::documents::{Document, decode};
-use portolan_consensus::{Event, Revision, Space, Watch, WatchError};
+use portolan_consensus::{Op, Txn};
 use portolan_engine::NodeAddr;
-use portolan_shards::{Cluster, Job};
+use portolan_engine::twin::Twin;
+use portolan_shards::{Cluster, EventKind, Job};
 use serde::{Deserialize, Serialize};
-use tokio::task::JoinHandle;
+use tokio::sync::Notify;
+use tokio::time::Instant;
 
-use crate::stage::{CLUSTER_KEY, Stage};
+use crate::ledger::Ledger;
+use crate::stage::master;
 use crate::trace::Trace;
 
+const CLUSTER_KEY: &str = "cluster/ns/c";
 const QUEUE_KEY: &str = "migrations/ns/c";
-/// How long after its recovery a master may still be replaced, because the decision was made before.
-const AFTERMATH: Duration = Duration::from_secs(1);
+/// How long after its recovery a master may still be replaced: a round that has missed it waits for probes and votes.
+const AFTERMATH: Duration = Duration::from_secs(4);
 /// How many migrations of a cluster may run at the same time.
 const CAP: usize = 1;
+/// Fields that no seed decides, and that decide nothing: times of day, and what is sealed with a random nonce.
+const UNSEEDED: [&str; 4] = [
+    "\"created_at\"",
+    "\"created_at_ms\"",
+    "\"ended_at_ms\"",
+    "\"sealed_password\"",
+];
 
 /// The parts of the migration queue that are checked here.
 #[derive(Serialize, Deserialize)]
@@ -33,18 +44,14 @@ impl Document for Queue {}
 /// The reasons for which a master may be replaced.
 #[derive(Default)]
 pub(crate) struct Reasons {
-    /// Nodes with a fault that keeps them from answering, and when it ended.
-    faulty: HashMap<NodeAddr, Option<Instant>>,
-    /// Shards for which a failover is requested, and when the request ended.
-    asked: HashMap<u64, Option<Instant>>,
-}
-
-fn counts<K: std::hash::Hash + Eq>(reasons: &HashMap<K, Option<Instant>>, key: &K) -> bool {
-    match reasons.get(key) {
-        None => false,
-        Some(None) => true,
-        Some(Some(ended)) => ended.elapsed() < AFTERMATH,
-    }
+    /// Nodes with a fault, and when it ended.
+    faulty: BTreeMap<NodeAddr, Option<Instant>>,
+    /// Masters that have come back with less data.
+    pub(crate) diminished: Vec<NodeAddr>,
+    /// The shard of each requested failover that is not answered yet.
+    pub(crate) asked: Vec<u64>,
+    /// The shards whose request has died with its member; a leader may complete it.
+    pub(crate) orphaned: BTreeSet<u64>,
 }
 
 impl Reasons {
@@ -56,99 +63,151 @@ impl Reasons {
         self.faulty.insert(node.clone(), Some(Instant::now()));
     }
 
-    pub(crate) fn asking(&mut self, shard: u64) {
-        self.asked.insert(shard, None);
-    }
-
-    pub(crate) fn asked(&mut self, shard: u64) {
-        self.asked.insert(shard, Some(Instant::now()));
+    fn allow(&mut self, shard: u64, master: &NodeAddr) -> bool {
+        let fault = self.faulty.get(master);
+        let is_diminished = self.diminished.contains(master);
+        self.diminished.retain(|node| node != master);
+        fault.is_some_and(|ended| ended.is_none_or(|at| at.elapsed() < AFTERMATH))
+            | is_diminished
+            | self.asked.contains(&shard)
+            | self.orphaned.remove(&shard)
     }
 }
 
 /// Follows the store.
 pub(crate) struct History {
     pub(crate) reasons: Mutex<Reasons>,
-    pub(crate) failovers: AtomicU64,
+    pub(crate) events: Mutex<Vec<(EventKind, String)>>,
+    /// Rings when the topology has changed.
+    pub(crate) changed: Notify,
+    /// A planted defect: the events that count lost writes disappear.
+    pub(crate) hides_losses: AtomicBool,
+    cluster: Mutex<Option<Arc<Cluster>>>,
+    jobs: Mutex<Vec<Job>>,
+    ledger: Mutex<Ledger>,
+    commits: Mutex<Vec<(Instant, Op)>>,
     trace: Arc<Trace>,
 }
 
 impl History {
-    pub(crate) fn new(trace: &Arc<Trace>) -> Arc<Self> {
-        Arc::new(Self {
+    pub(crate) fn new(twin: &Arc<Twin>, trace: &Arc<Trace>) -> Self {
+        Self {
             reasons: Mutex::default(),
-            failovers: AtomicU64::new(0),
+            events: Mutex::default(),
+            changed: Notify::new(),
+            hides_losses: AtomicBool::new(false),
+            cluster: Mutex::default(),
+            jobs: Mutex::default(),
+            ledger: Mutex::new(Ledger::new(twin.clone(), trace.clone())),
+            commits: Mutex::default(),
             trace: trace.clone(),
-        })
-    }
-
-    /// Checks every state from the first on, until the task is aborted.
-    pub(crate) fn follow(self: &Arc<Self>, stage: &Stage) -> JoinHandle<()> {
-        let changes = stage.member.watch(Space::Shards, "", Revision::ZERO);
-        let history = self.clone();
-        tokio::spawn(history.read(changes))
-    }
-
-    async fn read(self: Arc<Self>, mut changes: Watch) {
-        let mut before: Option<Cluster> = None;
-        loop {
-            match changes.next().await {
-                Ok(event) => self.look(&event, &mut before),
-                Err(WatchError::Closed) => return,
-                Err(error) => return self.trace.fail(format!("the store's history: {error}")),
-            }
         }
     }
 
-    fn look(&self, event: &Event, before: &mut Option<Cluster>) {
-        let Some(record) = &event.record else {
+    pub(crate) fn cluster(&self) -> Arc<Cluster> {
+        self.cluster.lock().clone().expect("the cluster exists")
+    }
+
+    pub(crate) fn jobs(&self) -> Vec<Job> {
+        self.jobs.lock().clone()
+    }
+
+    pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock()
+    }
+
+    /// Every change of a document, with its time.
+    pub(crate) fn commits(&self) -> Vec<String> {
+        let line = |(at, op): &(Instant, Op)| match op {
+            Op::Put { key, value, .. } => {
+                let fields = std::str::from_utf8(value).unwrap().split(',');
+                let seeded = fields.filter(|it| !UNSEEDED.iter().any(|name| it.starts_with(name)));
+                let document = seeded.collect::<Vec<_>>().join(",");
+                format!("{} ms: {key} = {document}", self.trace.ms(*at))
+            }
+            Op::Delete { key, .. } => format!("{} ms: {key} is deleted", self.trace.ms(*at)),
+        };
+        self.commits.lock().iter().map(line).collect()
+    }
+
+    /// Checks a change at the moment of its commit.
+    pub(crate) fn committed(&self, change: &Txn, events: &[(EventKind, String)]) {
+        for (kind, text) in events {
+            self.trace.note(format!("event {kind}: {text}"));
+        }
+        for op in &change.ops {
+            self.commits.lock().push((Instant::now(), op.clone()));
+            match op {
+                Op::Put { key, value, .. } if **key == *QUEUE_KEY => {
+                    self.queue_is(decode(key, value).unwrap());
+                }
+                Op::Put { key, value, .. } if **key == *CLUSTER_KEY => {
+                    self.cluster_is(Arc::new(decode(key, value).unwrap()), events);
+                }
+                _ => {}
+            }
+        }
+        for (kind, text) in events {
+            if *kind == EventKind::WritesLost && !self.hides_losses.load(Ordering::Relaxed) {
+                self.ledger().reported(&self.cluster(), text);
+            }
+        }
+        self.events.lock().extend_from_slice(events);
+    }
+
+    fn queue_is(&self, queue: Queue) {
+        let states = queue.jobs.iter().map(|job| (job.id, job.state));
+        let running: Vec<_> = states.filter(|(_, state)| state.is_under_way()).collect();
+        if running.len() > CAP {
+            self.trace
+                .fail(format!("more migrations than may be at once: {running:?}"));
+        }
+        *self.jobs.lock() = queue.jobs;
+    }
+
+    fn cluster_is(&self, after: Arc<Cluster>, events: &[(EventKind, String)]) {
+        self.trace.check(after.check());
+        self.ledger().enrol(&after);
+        let Some(before) = self.cluster.lock().replace(after.clone()) else {
             return;
         };
-        if *event.key == *QUEUE_KEY {
-            let queue: Queue = decode(QUEUE_KEY, &record.value).unwrap();
-            let states = queue.jobs.iter().map(|job| (job.id, job.state));
-            let running: Vec<_> = states.filter(|(_, state)| state.is_under_way()).collect();
-            if running.len() > CAP {
-                self.trace
-                    .fail(format!("more migrations than may be at once: {running:?}"));
-            }
-        }
-        if *event.key == *CLUSTER_KEY {
-            let after: Cluster = decode(CLUSTER_KEY, &record.value).unwrap();
-            self.trace.check(after.check());
-            if let Some(before) = before {
-                self.step(before, &after);
-            }
-            *before = Some(after);
-        }
-    }
-
-    fn step(&self, before: &Cluster, after: &Cluster) {
         let (old, new) = (before.version, after.version);
         if new < old {
             self.trace
                 .fail(format!("version {new} comes after version {old}"));
         }
-        if new == old && told(before) != told(after) {
+        if new == old && told(&before) != told(&after) {
             self.trace.fail(format!("version {new} has two contents"));
         }
-        for shard in &after.shards {
-            let was = before.shards.iter().find(|was| was.id == shard.id);
-            let (Some(was), Some(is)) = (was.and_then(|was| was.master()), shard.master()) else {
+        if new > old {
+            self.trace.note(format!("version {new}"));
+            self.changed.notify_one();
+            self.ledger().slots_moved(&before, &after);
+            self.check_masters(&before, &after, events);
+        }
+    }
+
+    fn check_masters(&self, before: &Cluster, after: &Cluster, events: &[(EventKind, String)]) {
+        for (index, shard) in after.shards.iter().enumerate() {
+            let Some(was) = before.shards.iter().position(|was| was.id == shard.id) else {
                 continue;
             };
-            if was.id == is.id {
+            let (from, to) = (master(before, was), master(after, index));
+            if from == to {
                 continue;
             }
-            self.failovers.fetch_add(1, Ordering::Relaxed);
-            let (id, from, to) = (shard.id, &was.addr, &is.addr);
-            self.trace.note(format!(
-                "version {new}: shard with id {id} goes from {from} to {to}"
-            ));
-            let reasons = self.reasons.lock();
-            if !counts(&reasons.faulty, from) && !counts(&reasons.asked, &id) {
+            if !self.reasons.lock().allow(shard.id, from) {
                 self.trace.fail(format!(
-                    "{from} was replaced, and neither down nor asked for"
+                    "{from} was replaced, and neither faulty nor asked for"
                 ));
+            }
+            let handed_over = [", as requested", ", which refuses writes: its disk is full"];
+            let is_handover = |text: &str| {
+                let mut ends = handed_over.iter();
+                ends.any(|end| text.ends_with(&format!("{from}{end}")))
+            };
+            if events.iter().any(|(_, text)| is_handover(text)) {
+                self.ledger().handed_over(shard, from);
             }
         }
     }

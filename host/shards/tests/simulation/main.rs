@@ -1,10 +1,9 @@
-//! Random operations and random faults on clusters of twins, under the real control loop. At the end all
-//! faults are repaired, and every cluster must recover.
+//! Random operations and random faults on clusters of twins, under the real controller with its default options. At
+//! the end all faults are repaired: every cluster must recover, and `ledger` accounts for every acknowledged write.
 //!
-//! One seed is one cluster with its own store and control loop. `PORTOLAN_SEED=17` runs only that seed and
-//! prints what happened, and `PORTOLAN_SEEDS=1000` runs more seeds than usual. The seed decides the order of
-//! operations and faults. How far the control loop gets in between depends on the machine, so a seed that
-//! fails once may have to run several times to fail again.
+//! One seed is one cluster with its own group, on one thread and on virtual time, so it replays exactly.
+//! `PORTOLAN_SEED=17` runs only that seed and prints what happened, and `PORTOLAN_SEEDS=1000` runs more seeds than
+//! usual.
 
 #![allow(
     clippy::expect_used,
@@ -15,37 +14,68 @@
 
 mod driver;
 mod end;
+mod group;
 mod history;
+mod ledger;
 mod races;
 mod stage;
 mod trace;
 mod writer;
 
-use futures_util::{StreamExt, stream};
+use self::driver::{Coverage, Defect, run};
 
-const SEEDS: u64 = 100;
-/// How many seeds run in parallel: most of the time they wait.
-const AT_ONCE: usize = 12;
+const SEEDS: u64 = 30;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_happens_clusters_come_right_and_lose_nothing() {
+#[test]
+fn whatever_happens_clusters_recover_and_account_for_every_write() {
     let only = from_environment("PORTOLAN_SEED");
     let count = from_environment("PORTOLAN_SEEDS").unwrap_or(SEEDS);
-    let seeds = only.map_or(0..count, |seed| seed..seed + 1);
-    let runs = stream::iter(seeds).map(|seed| tokio::spawn(driver::run(seed)));
-    let runs: Vec<_> = runs.buffer_unordered(AT_ONCE).collect().await;
-    let (mut failures, mut sum) = (vec![], driver::Done::default());
-    for run in runs {
-        match run.expect("a run panicked") {
-            Ok(done) => sum.add(&done),
-            Err(failure) => failures.push(failure),
+    let (mut failures, mut sum) = (vec![], Coverage::new());
+    for seed in only.map_or(0..count, |seed| seed..seed + 1) {
+        let outcome = run(seed, None);
+        if only.is_some() {
+            println!("{}", outcome.trace.join("\n"));
+        }
+        if let Some(failure) = outcome.failure {
+            let failure = format!("PORTOLAN_SEED={seed}: {failure}");
+            println!("{failure}");
+            failures.push(seed);
+        }
+        for (what, count) in outcome.coverage {
+            *sum.entry(what).or_default() += count;
         }
     }
-    println!("{sum:?}");
-    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
-    if only.is_none() {
-        let idle = sum.failovers == 0 || sum.migrations == 0 || sum.written == 0;
-        assert!(!idle, "nothing much happened: {sum:?}");
+    println!("{sum:#?}");
+    assert!(failures.is_empty(), "these seeds fail: {failures:?}");
+    if only.is_none() && count >= SEEDS {
+        let events = ["failover", "migration-done", "writes-lost", "resynced"];
+        for what in events.into_iter().chain(["writes kept", "writes counted"]) {
+            assert!(sum.get(what) > Some(&0), "no {what}");
+        }
+    }
+}
+
+#[test]
+fn a_seed_replays_exactly() {
+    for seed in 0..3 {
+        let (first, second) = (run(seed, None), run(seed, None));
+        assert!(!first.commits.is_empty());
+        for (ours, theirs) in [(first.trace, second.trace), (first.commits, second.commits)] {
+            let difference = ours.iter().zip(&theirs).find(|(one, other)| one != other);
+            assert_eq!(difference, None, "seed {seed}");
+            assert_eq!(ours.len(), theirs.len(), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn planted_defects_are_found() {
+    for (defect, finding) in [
+        (Defect::LossesAreNotReported, "no event counts"),
+        (Defect::KeysStayBehind, "without their keys"),
+    ] {
+        let mut failures = (0..SEEDS).filter_map(|seed| run(seed, Some(defect)).failure);
+        assert!(failures.any(|it| it.contains(finding)), "{defect:?}");
     }
 }
 

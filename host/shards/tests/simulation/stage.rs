@@ -1,114 +1,109 @@
-//! A store, a control loop, and a network of twins.
+//! A group, its leader, and a network of twins.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_consensus::documents::decode;
-use portolan_consensus::{Consistency, Member, Space, testing};
+use portolan_consensus::Worker;
 use portolan_engine::twin::Twin;
-use portolan_engine::{Engines, NodeAddr};
-use portolan_shards::{Cluster, Controller, NoPolicies, Shards, ShardsOptions};
+use portolan_engine::{EngineKind, Engines, NodeAddr};
+use portolan_shards::{
+    Cluster, Controller, NewCluster, NewNodes, NoPolicies, Shards, ShardsOptions,
+};
 use prometheus::Registry;
-use tempfile::TempDir;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-/// How long a call to a hung node waits.
-const PATIENCE: Duration = Duration::from_millis(100);
+use crate::group::MemoryGroup;
+use crate::history::History;
+use crate::trace::Trace;
 
 pub(crate) const NAMESPACE: &str = "ns";
 pub(crate) const CLUSTER: &str = "c";
-pub(crate) const CLUSTER_KEY: &str = "cluster/ns/c";
 
 pub(crate) struct Stage {
-    pub(crate) member: Member,
     pub(crate) twin: Arc<Twin>,
-    pub(crate) shards: Mutex<Arc<Shards>>,
-    worker: Mutex<Option<(CancellationToken, JoinHandle<()>)>>,
-    _data: TempDir,
+    pub(crate) trace: Arc<Trace>,
+    pub(crate) history: Arc<History>,
+    /// The service. It has no state of its own, so it stands for that of every member.
+    pub(crate) shards: Arc<Shards>,
+    pub(crate) password: &'static str,
+    /// What runs on the leader: its controller, and the requests that it serves.
+    leader: Mutex<JoinSet<()>>,
 }
 
 impl Stage {
-    pub(crate) async fn new() -> Self {
-        let data = TempDir::new().unwrap();
-        let member = testing::start(data.path()).await;
-        let twin = Twin::patient(PATIENCE);
-        let shards = shards_on(&member, &twin);
+    pub(crate) fn new(seed: u64, password: &'static str) -> Self {
+        let (twin, trace) = (Twin::seeded(seed), Arc::new(Trace::new()));
+        let history = Arc::new(History::new(&twin, &trace));
+        let group = MemoryGroup::new(!seed, history.clone(), twin.clone(), password);
+        let shards = Shards::in_group(
+            Arc::new(group),
+            Engines::only(twin.clone()),
+            Arc::new(NoPolicies),
+            ShardsOptions::default(),
+            &Registry::new(),
+        );
         Self {
-            member,
             twin,
-            shards: Mutex::new(shards),
-            worker: Mutex::default(),
-            _data: data,
+            trace,
+            history,
+            shards: shards.unwrap(),
+            password,
+            leader: Mutex::default(),
         }
     }
 
-    pub(crate) fn shards(&self) -> Arc<Shards> {
-        self.shards.lock().clone()
-    }
-
-    /// Starts the control loop.
-    pub(crate) fn work(&self) {
-        let stop = CancellationToken::new();
-        let worker =
-            tokio::spawn(Controller::new(self.shards()).run(self.member.clone(), stop.clone()));
-        *self.worker.lock() = Some((stop, worker));
-    }
-
-    /// Stops the control loop at once, wherever it is.
-    pub(crate) async fn cut_off(&self) {
-        let worker = self.worker.lock().take();
-        if let Some((stop, worker)) = worker {
-            worker.abort();
-            let _ = worker.await;
-            stop.cancel();
+    pub(crate) fn new_nodes(&self, nodes: &[NodeAddr]) -> NewNodes {
+        NewNodes {
+            nodes: nodes.iter().map(ToString::to_string).collect(),
+            username: String::new(),
+            password: self.password.to_owned().into(),
         }
     }
 
-    /// Starts another control loop that knows only the store, as after the death of a leader.
-    pub(crate) async fn succeed(&self) {
-        self.cut_off().await;
-        *self.shards.lock() = shards_on(&self.member, &self.twin);
-        self.work();
+    pub(crate) async fn create(&self, kind: EngineKind, nodes: &[NodeAddr], per_shard: usize) {
+        let wanted = NewCluster {
+            name: CLUSTER.into(),
+            nodes: self.new_nodes(nodes),
+            replicas: per_shard,
+            engine: Some(kind),
+        };
+        self.shards.create_namespace(NAMESPACE).await.unwrap();
+        self.shards.create_cluster(NAMESPACE, wanted).await.unwrap();
     }
 
-    /// The stored topology.
-    pub(crate) async fn stored(&self) -> Cluster {
-        let record = self
-            .member
-            .get(Space::Shards, CLUSTER_KEY, Consistency::Stale)
-            .await
-            .unwrap()
-            .expect("the cluster is never deleted");
-        decode(CLUSTER_KEY, &record.value).unwrap()
+    /// Ends the leader at once, wherever it is. After an `election`, the next one starts with nothing but the store.
+    pub(crate) fn elect(&self, election: Duration) {
+        *self.leader.lock() = JoinSet::new();
+        let controller = Controller::new(self.shards.clone());
+        self.on_leader(async move {
+            sleep(election).await;
+            let place = (NAMESPACE.parse().unwrap(), CLUSTER.parse().unwrap());
+            let (term, worker) = (CancellationToken::new(), Worker::unlisted("clusters"));
+            controller.control(place, term, worker).await;
+        });
     }
 
-    pub(crate) async fn end(&self) {
-        self.cut_off().await;
-        let _ = self.member.shutdown().await;
+    /// Runs a task that ends with the leader.
+    pub(crate) fn on_leader(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.leader.lock().spawn(task);
     }
-}
 
-fn shards_on(member: &Member, twin: &Arc<Twin>) -> Arc<Shards> {
-    let options = ShardsOptions {
-        probe_interval_ms: 10,
-        probe_timeout_ms: 30,
-        failover_after: 3,
-        ..ShardsOptions::default()
-    };
-    Shards::new(
-        member.clone(),
-        Engines::only(twin.clone()),
-        Arc::new(NoPolicies),
-        options,
-        &Registry::new(),
-    )
-    .unwrap()
+    /// The stored cluster.
+    pub(crate) fn stored(&self) -> Arc<Cluster> {
+        self.history.cluster()
+    }
 }
 
 /// The addresses of a shard's nodes.
 pub(crate) fn addrs(cluster: &Cluster, shard: usize) -> Vec<NodeAddr> {
     let nodes = cluster.shards[shard].nodes.iter();
     nodes.map(|node| node.addr.clone()).collect()
+}
+
+/// The address of a shard's master.
+pub(crate) fn master(cluster: &Cluster, shard: usize) -> &NodeAddr {
+    &cluster.shards[shard].master().unwrap().addr
 }

@@ -1,33 +1,31 @@
 //! The log of a run, and the first failure.
 
-use std::time::Instant;
-
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 /// A run's log.
 pub(crate) struct Trace {
-    seed: u64,
     start: Instant,
-    lines: Mutex<Vec<String>>,
-    failure: Mutex<Option<String>>,
+    pub(crate) lines: Mutex<Vec<String>>,
+    pub(crate) failure: Mutex<Option<String>>,
 }
 
 impl Trace {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(crate) fn new() -> Self {
         Self {
-            seed,
             start: Instant::now(),
             lines: Mutex::default(),
             failure: Mutex::default(),
         }
     }
 
+    /// Milliseconds from the start of the run to some time.
+    pub(crate) fn ms(&self, at: Instant) -> u128 {
+        (at - self.start).as_millis()
+    }
+
     pub(crate) fn note(&self, line: impl AsRef<str>) {
-        let at = self.start.elapsed().as_millis();
-        let line = format!("{at:>6} ms  {}", line.as_ref());
-        if std::env::var_os("PORTOLAN_SEED").is_some() {
-            println!("{line}");
-        }
+        let line = format!("{:>6} ms  {}", self.ms(Instant::now()), line.as_ref());
         self.lines.lock().push(line);
     }
 
@@ -46,17 +44,5 @@ impl Trace {
 
     pub(crate) fn has_failed(&self) -> bool {
         self.failure.lock().is_some()
-    }
-
-    /// The failure, with everything that led to it.
-    pub(crate) fn verdict(&self) -> Result<(), String> {
-        match &*self.failure.lock() {
-            None => Ok(()),
-            Some(what) => Err(format!(
-                "seed {}: {what}\n{}",
-                self.seed,
-                self.lines.lock().join("\n")
-            )),
-        }
     }
 }

@@ -1,11 +1,18 @@
-//! Faults and their repair.
+//! Faults and their repair. They come at any moment and in any number, whatever the replicas have.
 
-use portolan_engine::NodeAddr;
+use std::time::Duration;
+
 use portolan_engine::twin::Lost;
+use portolan_engine::{EngineKind, NodeAddr};
+use portolan_shards::Cluster;
 use rand::Rng;
+use tokio::time::{Instant, sleep};
 
 use super::Driver;
-use crate::stage::addrs;
+use crate::stage::{addrs, master};
+
+/// After this long without a disturbance, the leader has seen a shard as it is.
+const SETTLED: Duration = Duration::from_secs(4);
 
 /// A fault that lasts until it is repaired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -13,79 +20,172 @@ pub(super) enum Fault {
     Killed,
     Hung,
     Loading,
-    Refuses,
+    /// From the members only.
+    CutOff,
+    DiskFull,
+    RefusesTopologies,
 }
 
 impl Driver {
-    /// Causes a fault at a node. Never at two nodes of a shard at the same time, and never before the other
-    /// nodes have all its data: data that only one node has is rightly lost with it.
     pub(super) async fn hurt(&mut self) {
-        let cluster = self.stage.stored().await;
-        let shard = self.below(cluster.shards.len());
-        let nodes = addrs(&cluster, shard);
-        let at = self.below(nodes.len());
-        let node = &nodes[at];
-        let twin = self.stage.twin.clone();
-        let is_told = |node: &NodeAddr| {
-            let topology = twin.topology_of(node);
-            topology.is_some_and(|topology| topology.version == cluster.version)
-        };
-        let is_hurt = self.faults.iter().any(|(hurt, _)| nodes.contains(hurt));
-        if is_hurt || !nodes.iter().all(is_told) || !(self.lags || twin.agree(&nodes)) {
+        let cluster = self.stage.stored();
+        let (shard, node) = self.victim(&cluster);
+        let (id, twin) = (cluster.shards[shard].id, self.stage.twin.clone());
+        if self.is_faulty(&node) && twin.is_alive(&node) {
             return;
         }
-        self.done.faults += 1;
-        let fault = match self.below(9) {
-            0 | 1 if !self.lags => Fault::Killed,
-            2 if !self.lags => Fault::Hung,
-            3 => Fault::Loading,
-            0..=2 | 4 => Fault::Refuses,
-            5 | 6 => {
-                let lost = if self.random.random() {
-                    Lost::Request
-                } else {
-                    Lost::Answer
-                };
-                let count = 1 + self.below(3);
-                self.trace
-                    .note(format!("{node} loses {count} pushes ({lost:?})"));
-                return twin.lose_pushes(node, lost, count);
+        let first = [0, 15][usize::from(self.kind == EngineKind::Redis)];
+        match self.random.random_range(first..18) {
+            0..5 => self.restart(&cluster, shard, &node).await,
+            _ if self.is_faulty(&node) => {}
+            5..8 => self.inflict(id, &node, Fault::Killed),
+            8 => {
+                for (index, shard) in cluster.shards.iter().enumerate() {
+                    if !self.is_faulty(master(&cluster, index)) {
+                        self.inflict(shard.id, master(&cluster, index), Fault::Killed);
+                    }
+                }
             }
-            7 => {
-                self.trace.note(format!("{node} fails a migration"));
-                return twin.fail_migrations(node, 1);
+            9 => self.inflict(id, &node, Fault::Hung),
+            10 => self.inflict(id, &node, Fault::Loading),
+            11 | 12 => self.inflict(id, &node, Fault::CutOff),
+            13 | 14 => self.inflict(id, &node, Fault::DiskFull),
+            15 => self.inflict(id, &node, Fault::RefusesTopologies),
+            16 => {
+                let lost = [Lost::Request, Lost::Answer][self.below(2)];
+                let count = 1 + self.below(3);
+                self.note(format!("{node} loses {count} pushes ({lost:?})"));
+                self.disturb(id);
+                self.unreliable.push(node.clone());
+                twin.lose_pushes(&node, lost, count);
             }
             _ => {
-                let keeps = self.below(3) > 0;
-                self.trace
-                    .note(format!("{node} restarts (keeps its topology: {keeps})"));
-                self.may_forget(node, &nodes);
-                return if keeps {
-                    twin.restart(node);
-                } else {
-                    twin.restart_without_topology(node);
-                };
+                self.note(format!("{node} fails a migration"));
+                twin.fail_migrations(&node, 1);
             }
+        }
+    }
+
+    /// A node and the place of its shard: mostly a master, and mostly at an end of a migration if there is one.
+    fn victim(&mut self, cluster: &Cluster) -> (usize, NodeAddr) {
+        let mut shard = self.below(cluster.shards.len());
+        let jobs = self.stage.history.jobs();
+        if let Some(job) = jobs.iter().find(|job| job.state.is_under_way()) {
+            let mut shards = cluster.shards.iter();
+            let end = match self.below(4) {
+                0 | 1 => shards.position(|it| it.slots.contains(job.slots)),
+                2 => shards.position(|it| it.id == job.target),
+                _ => None,
+            };
+            shard = end.unwrap_or(shard);
+        }
+        let mut nodes = addrs(cluster, shard);
+        match self.random.random() {
+            true => (shard, master(cluster, shard).clone()),
+            false => (shard, nodes.swap_remove(self.below(nodes.len()))),
+        }
+    }
+
+    /// Kills a node if it runs, and starts it again at once, perhaps with less on its disk.
+    async fn restart(&mut self, cluster: &Cluster, shard: usize, node: &NodeAddr) {
+        let stage = self.stage.clone();
+        let cut = [0, 0, 1 + self.below(30), usize::MAX][self.below(4)];
+        let keeps_topology = self.below(4) > 0;
+        let what = match cut {
+            usize::MAX => "all its data".to_owned(),
+            entries => format!("the last {entries} entries of its log"),
         };
-        self.trace.note(format!("{node}: {fault:?}"));
-        self.history.reasons.lock().fault_begins(node);
-        match fault {
-            Fault::Killed => twin.kill(node),
-            Fault::Hung => twin.set_hung(node, true),
-            Fault::Loading => twin.set_loading(node, true),
-            Fault::Refuses => twin.refuse_pushes(node, true),
+        let topology = [" and its topology", ""][usize::from(keeps_topology)];
+        self.note(format!("{node} restarts without {what}{topology}"));
+        let (id, witnesses) = (cluster.shards[shard].id, self.witnesses(cluster, shard));
+        self.disturb(id);
+        if cut > 0 {
+            let ledger = &mut stage.history.ledger();
+            ledger.cut_log(cluster, node, cut, &witnesses);
+            stage.history.reasons.lock().diminished.push(node.clone());
         }
-        if fault != Fault::Refuses {
-            self.may_forget(node, &nodes);
+        if !keeps_topology {
+            stage.twin.delete_topology(node);
         }
+        self.faults.retain(|(faulty, _)| faulty != node);
+        self.begin_fault(node, Fault::Killed);
+        sleep(self.up_to_ms(100)).await;
+        self.end_fault(node, Fault::Killed);
+    }
+
+    /// The replicas of a shard that the leader has every chance to protect.
+    fn witnesses(&self, cluster: &Cluster, shard: usize) -> Vec<NodeAddr> {
+        let is_settled = |what| {
+            self.disturbed
+                .get(&what)
+                .is_none_or(|at| at.elapsed() > SETTLED)
+        };
+        let nodes = &cluster.shards[shard].nodes;
+        let is_calm = is_settled(None)
+            && is_settled(Some(cluster.shards[shard].id))
+            && !nodes.iter().any(|node| self.is_faulty(&node.addr));
+        let fit = nodes.iter().filter(|node| {
+            let is_sound = !node.needs_resync && !self.unreliable.contains(&node.addr);
+            is_calm && is_sound && self.stage.twin.is_linked(&node.addr)
+        });
+        fit.map(|node| node.addr.clone()).collect()
+    }
+
+    pub(super) fn kill_leader(&mut self) {
+        let election = self.up_to_ms(1_500);
+        self.note(format!(
+            "the leader dies; the next one leads after {election:?}"
+        ));
+        let history = &self.stage.history;
+        history.ledger().disturbed(&history.cluster(), None);
+        self.disturbed.insert(None, Instant::now() + election);
+        let reasons = &mut *history.reasons.lock();
+        reasons.orphaned.extend(reasons.asked.drain(..));
+        self.stage.elect(election);
+    }
+
+    /// Something is about to happen to the shard with this id.
+    pub(super) fn disturb(&mut self, shard: u64) {
+        let history = &self.stage.history;
+        history.ledger().disturbed(&history.cluster(), Some(shard));
+        self.disturbed.insert(Some(shard), Instant::now());
+    }
+
+    fn inflict(&mut self, shard: u64, node: &NodeAddr, fault: Fault) {
+        self.note(format!("{node}: {fault:?}"));
+        self.disturb(shard);
+        self.begin_fault(node, fault);
         self.faults.push((node.clone(), fault));
     }
 
-    /// A node of this shard restarts, or may be replaced.
-    fn may_forget(&self, node: &NodeAddr, shard: &[NodeAddr]) {
-        if let Some(slots) = self.stage.twin.handed_over(node) {
-            self.trace.note(format!("{node} had just sent {slots}"));
-            self.promises.forgotten.lock().push((slots, shard.to_vec()));
+    fn begin_fault(&self, node: &NodeAddr, fault: Fault) {
+        let history = &self.stage.history;
+        self.switch(node, fault, true);
+        if fault != Fault::RefusesTopologies {
+            history.reasons.lock().fault_begins(node);
+        }
+        if fault == Fault::Killed {
+            history.ledger().died(&history.cluster(), node);
+        }
+    }
+
+    fn end_fault(&self, node: &NodeAddr, fault: Fault) {
+        self.switch(node, fault, false);
+        if fault != Fault::RefusesTopologies {
+            self.stage.history.reasons.lock().fault_ends(node);
+        }
+    }
+
+    fn switch(&self, node: &NodeAddr, fault: Fault, is_on: bool) {
+        let twin = &self.stage.twin;
+        match fault {
+            Fault::Killed if is_on => twin.kill(node),
+            Fault::Killed => twin.restart(node),
+            Fault::Hung => twin.set_hung(node, is_on),
+            Fault::Loading => twin.set_loading(node, is_on),
+            Fault::CutOff => twin.set_cut_off(node, is_on),
+            Fault::DiskFull => twin.set_full(node, is_on),
+            Fault::RefusesTopologies => twin.refuse_pushes(node, is_on),
         }
     }
 
@@ -95,23 +195,29 @@ impl Driver {
         }
         let at = self.below(self.faults.len());
         let (node, fault) = self.faults.swap_remove(at);
-        self.trace.note(format!("{node} is mended ({fault:?})"));
-        let twin = &self.stage.twin;
-        match fault {
-            Fault::Killed => twin.restart(&node),
-            Fault::Hung => twin.set_hung(&node, false),
-            Fault::Loading => twin.set_loading(&node, false),
-            Fault::Refuses => twin.refuse_pushes(&node, false),
+        self.note(format!("{node} is mended ({fault:?})"));
+        self.end_fault(&node, fault);
+        let cluster = self.stage.stored();
+        if let Some((shard, _)) = cluster.nodes().find(|(_, it)| it.addr == node) {
+            let shard = Some(cluster.shards[shard].id);
+            self.disturbed.insert(shard, Instant::now());
         }
-        self.history.reasons.lock().fault_ends(&node);
     }
 
     pub(super) fn heal(&mut self) {
-        for (node, _) in std::mem::take(&mut self.faults) {
-            self.history.reasons.lock().fault_ends(&node);
+        while !self.faults.is_empty() {
+            self.mend();
         }
         self.stage.twin.heal();
-        self.stage.twin.pace_migrations(usize::MAX);
-        self.trace.note("all faults are healed");
+        self.stage.twin.pace_migrations(u32::MAX);
+        self.note("all faults are healed".into());
+    }
+
+    fn is_faulty(&self, node: &NodeAddr) -> bool {
+        self.faults.iter().any(|(faulty, _)| faulty == node)
+    }
+
+    fn note(&self, line: String) {
+        self.stage.trace.note(line);
     }
 }

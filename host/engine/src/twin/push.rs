@@ -1,0 +1,174 @@
+//! Gives nodes topologies. Each operation makes the requests that the engine for Kvrocks makes, so the same things
+//! can happen between them.
+
+use super::Twin;
+use super::node::Lost;
+use super::port::gone;
+use crate::engine::Engine;
+use crate::names::NodeId;
+use crate::node::{Access, NodeError, Probe, Standing};
+use crate::topology::{Past, Pushed, Role, Strayed, Topology};
+
+/// How far a replica gets ahead of its master in order to get a full copy.
+const LEAD: u64 = 100_000;
+
+/// How a node gets a topology.
+#[derive(Clone, Copy)]
+struct Manner {
+    force: bool,
+    is_held: bool,
+}
+
+impl Twin {
+    pub(super) async fn tell(
+        &self,
+        node: &Access,
+        id: &NodeId,
+        topology: &Topology,
+        force: bool,
+    ) -> Result<Pushed, NodeError> {
+        let before = self.probe(node).await?;
+        let past = topology.pasts.iter().find(|past| past.id == *id);
+        let limit = past.and_then(|past| limit(past, &before));
+        let is_noted = past.is_some_and(|past| past.is_noted);
+        if let Some(strayed) = beyond(limit, before.sequence).filter(|_| !is_noted) {
+            return Ok(Pushed::Strayed(strayed));
+        }
+        let is_held = before.is_held;
+        let manner = Manner { force, is_held };
+        let (pushed, after) = self.set_nodes(node, id, topology, manner).await?;
+        let limit =
+            limit.filter(|_| !after.is_linked && (!is_noted || before.role == Role::Master));
+        Ok(beyond(limit, after.sequence).map_or(pushed, |strayed| {
+            Pushed::Strayed(Strayed {
+                is_told: true,
+                ..strayed
+            })
+        }))
+    }
+
+    pub(super) async fn follow_nobody(&self, node: &Access) -> Result<(), NodeError> {
+        let probe = self.probe(node).await?;
+        if probe.is_held || probe.role == Role::Master {
+            return Ok(());
+        }
+        match (&probe.id, self.topology(node).await?) {
+            (Some(id), Some(topology)) => self.force_nodes(node, id, &topology, true).await,
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) async fn follow_again(
+        &self,
+        node: &Access,
+        topology: &Topology,
+    ) -> Result<(), NodeError> {
+        let probe = self.probe(node).await?;
+        if !probe.is_held {
+            return Ok(());
+        }
+        let id = id_at(&probe, topology)?;
+        self.force_nodes(node, id, topology, false).await
+    }
+
+    /// Returns the sequence number of the last padding.
+    pub(super) async fn force_full_sync(
+        &self,
+        replica: &Access,
+        master: &Access,
+        topology: &Topology,
+    ) -> Result<u64, NodeError> {
+        let probe = self.probe(replica).await?;
+        let id = id_at(&probe, topology)?;
+        let mut apart = topology.clone();
+        for me in apart.members.iter_mut().filter(|member| member.id == *id) {
+            (me.role, me.master) = (Role::Master, None);
+        }
+        self.force_nodes(replica, id, &apart, false).await?;
+        let overtaken = async {
+            let padded = self.on(replica, |node| {
+                (!node.is_full).then(|| node.data.pad(node.data.sequence() + LEAD))?;
+                Some(node.data.sequence())
+            });
+            let mark = padded.await?;
+            self.probe(master).await?;
+            mark.ok_or_else(|| NodeError::Refused("ERR IO error: No space left on device".into()))
+        };
+        let mark = overtaken.await;
+        self.force_nodes(replica, id, topology, false).await?;
+        mark
+    }
+
+    async fn force_nodes(
+        &self,
+        node: &Access,
+        id: &NodeId,
+        topology: &Topology,
+        is_held: bool,
+    ) -> Result<(), NodeError> {
+        let force = true;
+        let set = self.set_nodes(node, id, topology, Manner { force, is_held });
+        set.await.map(drop)
+    }
+
+    /// `CLUSTERX SETNODES`, and the node's state right after it.
+    async fn set_nodes(
+        &self,
+        node: &Access,
+        id: &NodeId,
+        topology: &Topology,
+        manner: Manner,
+    ) -> Result<(Pushed, Probe), NodeError> {
+        let broken = || NodeError::Unreachable("the connection broke".into());
+        let set = self.at(node, |world| {
+            let topology = world.shared(topology);
+            let set = world.change(&node.addr, |node| {
+                let lost = node.losses.pop_front();
+                if lost == Some(Lost::Request) {
+                    return Err(broken());
+                }
+                let pushed = node.considers(id, &topology, manner.force)?;
+                if pushed == Pushed::Changed {
+                    node.apply(id, topology, manner.is_held);
+                }
+                match lost {
+                    Some(_) => Err(broken()),
+                    None => Ok((pushed, node.probe(), node.busy_until())),
+                }
+            });
+            set.ok_or_else(gone)?
+        });
+        let (pushed, after, busy_until) = set.await?;
+        if let Some(until) = busy_until {
+            tokio::time::sleep_until(until).await;
+        }
+        Ok((pushed, after))
+    }
+}
+
+/// The id of a node that has this topology.
+fn id_at<'a>(probe: &'a Probe, topology: &Topology) -> Result<&'a NodeId, NodeError> {
+    let is_told = probe.standing == Standing::At(topology.version);
+    let id = probe.id.as_ref().filter(|_| is_told);
+    id.ok_or_else(|| NodeError::Refused("it has another topology".into()))
+}
+
+/// Up to which sequence number the data of a future replica can belong to its shard; none if there is no limit.
+fn limit(past: &Past, probe: &Probe) -> Option<u64> {
+    match probe.standing {
+        _ if past.shared_up_to.is_some() && probe.role == Role::Master => past.shared_up_to,
+        Standing::At(version) if !past.was_misled => past.forks.shared_since(version.max(1)),
+        Standing::At(_) if probe.role == Role::Master => Some(0),
+        _ => past.forks.shared_since(past.synced_at),
+    }
+}
+
+/// The writes beyond the limit.
+fn beyond(limit: Option<u64>, sequence: u64) -> Option<Strayed> {
+    let writes = sequence.checked_sub(limit?).filter(|more| *more > 0)?;
+    Some(Strayed {
+        writes,
+        sequence,
+        is_told: false,
+    })
+}

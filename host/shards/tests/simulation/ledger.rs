@@ -1,0 +1,282 @@
+//! The oracle: every acknowledged write, whichever node has acknowledged it, and what has become of it.
+//!
+//! A write that is missing at the end passes in two cases:
+//! * A later `writes-lost` event of its shard counts it. An event for n writes covers n of them.
+//! * A fault took it off a disk, and no living node held it then, or the last one died before it was the master. If
+//!   that emptied a master which had had it for long, an event must report the loss all the same.
+//!
+//! A master that only dies excuses nothing: every node comes back, and then its writes can be counted. No event
+//! covers a write that a handover or a migration leaves behind, or that a healthy replica had when its master came
+//! back without it under a settled leader.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_engine::twin::Twin;
+use portolan_engine::{NodeAddr, SlotRange, hash_slot};
+use portolan_shards::{Cluster, Shard};
+use tokio::time::Instant;
+
+use crate::driver::Coverage;
+use crate::stage::{addrs, master};
+use crate::trace::Trace;
+
+/// After this long, even the next leader knows that a master has got a write.
+const KNOWN: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    /// It must stay, or be counted.
+    Owed,
+    /// A fault took it from its master while a living node held it. It must come back, or be counted.
+    Dropped,
+    /// The same, and nothing has kept the leader from saving it. It must come back.
+    Protected,
+    /// Faults have left no living node with it. It may need an event from this time on.
+    Destroyed(Option<Instant>),
+}
+
+struct Write {
+    key: String,
+    slot: SlotRange,
+    by: NodeAddr,
+    /// The id of the shard that has it, and since when.
+    shard: u64,
+    since: Instant,
+    fate: Fate,
+}
+
+/// A `writes-lost` event, and how many more writes it covers.
+struct Report {
+    shard: u64,
+    at: Instant,
+    left: u64,
+}
+
+pub(crate) struct Ledger {
+    twin: Arc<Twin>,
+    trace: Arc<Trace>,
+    /// The id of the shard to which each node belongs, or belonged last.
+    shards: BTreeMap<NodeAddr, u64>,
+    writes: Vec<Write>,
+    reports: Vec<Report>,
+}
+
+impl Ledger {
+    pub(crate) fn new(twin: Arc<Twin>, trace: Arc<Trace>) -> Self {
+        Self {
+            twin,
+            trace,
+            shards: BTreeMap::new(),
+            writes: vec![],
+            reports: vec![],
+        }
+    }
+
+    pub(crate) fn enrol(&mut self, cluster: &Cluster) {
+        for (index, node) in cluster.nodes() {
+            let shard = cluster.shards[index].id;
+            self.shards.insert(node.addr.clone(), shard);
+        }
+    }
+
+    /// The value of a write is its key.
+    pub(crate) fn acknowledged(&mut self, key: String, by: NodeAddr) {
+        self.writes.push(Write {
+            slot: SlotRange::single(hash_slot(&key)).unwrap(),
+            shard: self.shards[&by],
+            since: Instant::now(),
+            fate: Fate::Owed,
+            key,
+            by,
+        });
+    }
+
+    /// Reads "shard 1 has lost at least 5 writes: …" or "shard 1 has lost up to 5 writes: …".
+    pub(crate) fn reported(&mut self, cluster: &Cluster, text: &str) {
+        let words: Vec<&str> = text.split(' ').collect();
+        let ["shard", index, "has", "lost", _, _, count, "writes:", ..] = words[..] else {
+            return self.trace.fail(format!("this counts no writes: {text}"));
+        };
+        self.reports.push(Report {
+            shard: cluster.shards[index.parse::<usize>().unwrap()].id,
+            at: Instant::now(),
+            left: count.parse().unwrap(),
+        });
+    }
+
+    /// The master of a shard has taken over from one that answered, so it must have all of that one's writes.
+    pub(crate) fn handed_over(&self, shard: &Shard, from: &NodeAddr) {
+        let to = &shard.master().unwrap().addr;
+        let writes = self
+            .writes
+            .iter()
+            .filter(|it| shard.slots.contains(it.slot));
+        let left = writes.filter(|it| !it.is_at(&self.twin, to) && it.is_at(&self.twin, from));
+        let what = format!("{from} has handed over to {to} without");
+        self.trace.check(self.none(left.collect(), &what));
+    }
+
+    /// The source deletes the keys of slots that have another owner, so that one must have them.
+    pub(crate) fn slots_moved(&mut self, before: &Cluster, after: &Cluster) {
+        for (to, shard) in after.shards.iter().enumerate() {
+            let had = before.shards.iter().find(|it| it.id == shard.id);
+            let moved = had.map(|had| shard.slots.without(&had.slots));
+            let Some(moved) = moved.filter(|moved| !moved.is_empty()) else {
+                continue;
+            };
+            let (targets, mut left) = (addrs(after, to), vec![]);
+            for (at, write) in self.writes.iter_mut().enumerate() {
+                if !moved.contains(write.slot) {
+                    continue;
+                }
+                let source = write.master(before);
+                if !targets.iter().any(|node| write.is_at(&self.twin, node)) {
+                    left.extend(write.is_at(&self.twin, source).then_some(at));
+                } else if write.shard != shard.id {
+                    (write.shard, write.since) = (shard.id, Instant::now());
+                }
+            }
+            let left = left.into_iter().map(|at| &self.writes[at]).collect();
+            let what = format!("slots {moved} have moved without their keys for");
+            self.trace.check(self.none(left, &what));
+        }
+    }
+
+    /// Cuts the last `entries` off the log of a node. `witnesses` are the replicas from which the leader must get back
+    /// what it loses.
+    pub(crate) fn cut_log(
+        &mut self,
+        cluster: &Cluster,
+        node: &NodeAddr,
+        entries: usize,
+        witnesses: &[NodeAddr],
+    ) {
+        let twin = &self.twin;
+        twin.kill(node);
+        let held = self.writes.iter_mut().filter(|it| it.is_at(twin, node));
+        let held: Vec<&mut Write> = held.collect();
+        twin.cut_log(node, entries);
+        for write in held {
+            let master = write.master(cluster);
+            if write.is_at(twin, node) || write.is_at(twin, master) {
+                continue;
+            }
+            let is_known = master == node && entries == usize::MAX && write.since.elapsed() > KNOWN;
+            write.fate = if witnesses.iter().any(|it| write.is_at(twin, it)) {
+                Fate::Protected
+            } else if write.is_held(twin, cluster) {
+                Fate::Dropped
+            } else {
+                Fate::Destroyed(is_known.then(Instant::now))
+            };
+        }
+    }
+
+    /// A further fault has hit a shard, or the leader: writes that are still waiting to come back may not.
+    pub(crate) fn disturbed(&mut self, cluster: &Cluster, shard: Option<u64>) {
+        let twin = &self.twin;
+        for write in &mut self.writes {
+            let is_waiting = matches!(write.fate, Fate::Dropped | Fate::Protected);
+            if !is_waiting || shard.is_some_and(|shard| shard != write.shard) {
+                continue;
+            }
+            if write.is_at(twin, write.master(cluster)) {
+                write.fate = Fate::Owed;
+            } else if write.is_held(twin, cluster) {
+                write.fate = Fate::Dropped;
+            }
+        }
+    }
+
+    /// A node has died, perhaps the last one with writes that a fault has taken from their master.
+    pub(crate) fn died(&mut self, cluster: &Cluster, node: &NodeAddr) {
+        let twin = &self.twin;
+        for write in self.writes.iter_mut().filter(|it| it.fate == Fate::Dropped) {
+            if write.is_at(twin, node) && !write.is_held(twin, cluster) {
+                write.fate = Fate::Destroyed(None);
+            }
+        }
+    }
+
+    /// Whether a node has a write that the master of its slot lacks.
+    pub(crate) fn is_needed(&self, cluster: &Cluster, node: &NodeAddr) -> bool {
+        let (twin, mut writes) = (&self.twin, self.writes.iter());
+        writes.any(|it| it.is_at(twin, node) && !it.is_at(twin, it.master(cluster)))
+    }
+
+    /// Reads every write as a client does, and accounts for those that are missing.
+    pub(crate) fn audit(&mut self, cluster: &Cluster) -> Coverage {
+        let (mut coverage, mut unprotected, mut uncounted) = (Coverage::new(), vec![], vec![]);
+        for write in &self.writes {
+            let found = self.twin.get(master(cluster, 0), &write.key);
+            let mut reports = self.reports.iter_mut().filter(|it| it.shard == write.shard);
+            let outcome = match write.fate {
+                _ if found.is_ok_and(|value| value.as_ref() == Some(&write.key)) => Some("kept"),
+                Fate::Protected => {
+                    unprotected.push(write);
+                    continue;
+                }
+                Fate::Destroyed(since) => since
+                    .is_none_or(|since| reports.any(|it| it.at >= since))
+                    .then_some("destroyed by faults"),
+                Fate::Owed | Fate::Dropped => reports
+                    .find(|it| it.at >= write.since && it.left > 0)
+                    .map(|report| report.left -= 1)
+                    .map(|()| "counted"),
+            };
+            match outcome {
+                Some(outcome) => *coverage.entry(format!("writes {outcome}")).or_default() += 1,
+                None => uncounted.push(write),
+            }
+        }
+        self.trace
+            .check(self.none(unprotected, "a replica could have saved"));
+        self.trace
+            .check(self.none(uncounted, "no event counts the loss of"));
+        coverage
+    }
+
+    /// An error that names these writes, unless there are none.
+    fn none(&self, writes: Vec<&Write>, what: &str) -> Result<(), String> {
+        let describe = |write: &Write| {
+            let (Write { key, slot, by, .. }, ms) = (write, self.trace.ms(write.since));
+            let nodes = self.twin.nodes().into_iter();
+            let holders = nodes.filter(|node| write.is_at(&self.twin, node));
+            let holders: Vec<String> = holders.map(|node| node.to_string()).collect();
+            let fate = write.fate;
+            format!("{key} (slot {slot}, by {by}, {ms} ms, {fate:?}, now at {holders:?})")
+        };
+        match writes.first().zip(writes.last()) {
+            None => Ok(()),
+            Some((first, last)) => Err(format!(
+                "{what} {} writes, from {} to {}",
+                writes.len(),
+                describe(first),
+                describe(last)
+            )),
+        }
+    }
+}
+
+impl Write {
+    fn is_at(&self, twin: &Twin, node: &NodeAddr) -> bool {
+        twin.value(node, &self.key).is_some()
+    }
+
+    /// Whether a living node of the cluster has it.
+    fn is_held(&self, twin: &Twin, cluster: &Cluster) -> bool {
+        let mut nodes = cluster.nodes().map(|(_, node)| &node.addr);
+        nodes.any(|node| twin.is_alive(node) && self.is_at(twin, node))
+    }
+
+    /// The master that owns its slot.
+    fn master<'a>(&self, cluster: &'a Cluster) -> &'a NodeAddr {
+        let mut shards = cluster.shards.iter();
+        master(
+            cluster,
+            shards.position(|it| it.slots.contains(self.slot)).unwrap(),
+        )
+    }
+}
