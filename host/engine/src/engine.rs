@@ -35,6 +35,12 @@ pub trait Engine: Send + Sync {
     /// hold outlasts pushes, and ends with [`Engine::release`] or when the node becomes a master. Idempotent.
     async fn hold(&self, node: &Access) -> Result<(), NodeError>;
 
+    /// Keeps a master from taking writes until it gets the next version of the topology. Redis and Valkey need
+    /// nothing for that after a restart: they take no writes in their first two seconds.
+    async fn fence(&self, _: &Access) -> Result<(), NodeError> {
+        Ok(())
+    }
+
     /// Lets a held replica follow its master again. It must have this topology already. Idempotent.
     async fn release(&self, node: &Access, topology: &Topology) -> Result<(), NodeError>;
 

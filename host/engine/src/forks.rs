@@ -60,8 +60,8 @@ pub enum Comparison {
     Contained,
     /// The replica has writes that the master lacks.
     Diverged {
-        /// Both have the same writes up to this sequence number at least.
-        shared: u64,
+        /// Both have the same writes up to this sequence number; none if their logs do not go back that far.
+        shared: Option<u64>,
         /// How many the master lacks, at least.
         missing: u64,
     },

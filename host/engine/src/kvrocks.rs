@@ -130,6 +130,10 @@ impl Engine for Kvrocks {
         self.follow_nobody(node).await
     }
 
+    async fn fence(&self, node: &Access) -> Result<(), NodeError> {
+        self.give_slots_away(node).await
+    }
+
     async fn release(&self, node: &Access, topology: &Topology) -> Result<(), NodeError> {
         self.follow_again(node, topology).await
     }

@@ -5,6 +5,7 @@
 //!
 //! * `names`, `slots`, `keyslot`, `kind`: addresses and ids of nodes, hash slots, kinds of servers.
 //! * `node`, `topology`, `forks`, `migration`: the arguments and results of an engine.
+//! * `strays`: finds the writes that only a future replica has.
 //! * `engine`: the port; `engines` picks the engine for a kind of server.
 //! * `kvrocks`, `redis`: the engines for real servers; `link` holds their connections, `info` reads `INFO`.
 //! * `twin` and `suite` (feature `testing`): an in-memory engine with faults on demand, and the tests that
@@ -25,6 +26,7 @@ mod names;
 mod node;
 mod redis;
 mod slots;
+mod strays;
 mod topology;
 
 #[cfg(any(test, feature = "testing"))]

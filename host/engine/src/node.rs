@@ -145,6 +145,8 @@ pub struct Lineage {
     pub parent: Option<(String, u64)>,
     /// The number of its keys.
     pub keys: u64,
+    /// How many of them have a time to live.
+    pub expiring: u64,
     /// Whether it appends each write to a file. That file does not name its history.
     pub is_logged: bool,
     /// The size of that file, unless it is about to be rewritten. It only grows otherwise.

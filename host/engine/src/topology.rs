@@ -90,3 +90,16 @@ pub struct Topology {
     /// The histories of the replicas, for engines whose nodes do not compare them on their own.
     pub pasts: Vec<Past>,
 }
+
+impl Topology {
+    /// Makes `heir` a master that owns the slots of `master`. A master that gets this topology is fenced: it sends
+    /// its clients to `heir`, and still feeds its replicas.
+    pub fn hand_over(&mut self, master: &NodeId, heir: &NodeId) {
+        let place = |id: &NodeId| self.members.iter().position(|member| member.id == *id);
+        if let Some((from, to)) = place(master).zip(place(heir)) {
+            let slots = std::mem::take(&mut self.members[from].slots);
+            let heir = &mut self.members[to];
+            (heir.role, heir.master, heir.slots) = (Role::Master, None, slots);
+        }
+    }
+}

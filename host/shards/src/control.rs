@@ -31,6 +31,8 @@ pub(crate) use self::decide::{
     candidate, complete_handover, given_up, is_barred, note_versions, peers_object,
 };
 use self::migrate::Migrator;
+#[cfg(test)]
+pub(crate) use self::readings::Readings;
 pub(crate) use self::readings::master_sequence;
 use self::round::Rounds;
 use crate::keys;

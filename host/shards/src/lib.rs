@@ -19,6 +19,8 @@ mod automatic;
 mod control;
 mod error;
 mod events;
+#[cfg(test)]
+mod fixtures;
 mod group;
 mod keys;
 mod meter;

@@ -4,11 +4,11 @@ mod desired;
 mod identity;
 mod push;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use portolan_engine::{Access, Engine, Engines, NodeError, Peer, SlotRange, Transfer};
+use portolan_engine::{Access, Engine, Engines, NodeError, NodeId, Peer, SlotRange, Transfer};
 use tokio::time::timeout;
 
 pub(crate) use self::desired::Desired;
@@ -89,7 +89,17 @@ impl Nodes {
 
     /// Probes all nodes at once. The results are in the order of [`Cluster::nodes`].
     pub(crate) async fn probe_all(&self, cluster: &Cluster) -> Vec<Seen> {
-        let probes = cluster.nodes().map(|(_, node)| self.probe(cluster, node));
+        self.probe_but(cluster, &BTreeSet::new()).await
+    }
+
+    /// The same, without waiting for nodes that are known to be `busy`.
+    pub(crate) async fn probe_but(&self, cluster: &Cluster, busy: &BTreeSet<NodeId>) -> Vec<Seen> {
+        let probes = cluster.nodes().map(|(_, node)| async move {
+            match busy.contains(&node.id) {
+                true => Err(NodeError::Unreachable("it is being held".into())),
+                false => self.probe(cluster, node).await,
+            }
+        });
         let mut seen = join_all(probes).await;
         self.unmask(cluster, &mut seen).await;
         seen

@@ -45,6 +45,25 @@ impl Kvrocks {
         self.force_nodes(node, &text, topology.version).await
     }
 
+    /// A master gets its own topology again, in which one of its replicas owns its slots.
+    pub(super) async fn give_slots_away(&self, node: &Access) -> Result<(), NodeError> {
+        let (Some(id), Some(mut topology)) =
+            (self.probe(node).await?.id, self.topology(node).await?)
+        else {
+            return Ok(());
+        };
+        let mut members = topology.members.iter();
+        let Some(heir) = members
+            .find(|it| it.master.as_ref() == Some(&id))
+            .map(|it| it.id.clone())
+        else {
+            return Ok(());
+        };
+        topology.hand_over(&id, &heir);
+        self.force_nodes(node, &lines(&topology), topology.version)
+            .await
+    }
+
     pub(super) async fn follow_again(
         &self,
         node: &Access,

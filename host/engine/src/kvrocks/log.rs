@@ -96,23 +96,23 @@ impl Kvrocks {
                 None => break,
             }
         }
-        let (mut shared, mut missing) = (0, 0);
+        let (mut shared, mut missing) = (None, 0);
         for _ in 0..PAGES {
             let Some(this) = page.take() else {
                 break;
             };
             if missing == 0 {
-                shared = this.shared.unwrap_or(shared);
+                shared = this.shared.or(shared);
             }
             missing += this.missing;
             if let Some(next) = this.next {
                 page = self.page(master, replica, next).await?;
             }
         }
-        Ok(Some(match missing {
-            0 => Comparison::Contained,
-            missing => Comparison::Diverged { shared, missing },
-        }))
+        Ok(match missing {
+            0 => shared.map(|_| Comparison::Contained),
+            missing => Some(Comparison::Diverged { shared, missing }),
+        })
     }
 
     /// None if a node no longer has this part of its log, or is too old to show it.
@@ -150,7 +150,14 @@ impl Page {
     fn of(ours: &[Batch], theirs: &[Batch]) -> Self {
         let start = theirs.first().map_or(0, |batch| batch.first);
         let end = theirs.last().map_or(u64::MAX, Batch::end);
-        let mut page = Self::default();
+        // The log of a replica that was made by a full copy begins late.
+        let mut page = Self {
+            next: ours
+                .first()
+                .map(|batch| batch.first)
+                .filter(|first| *first >= end),
+            ..Self::default()
+        };
         for batch in ours.iter().filter(|batch| batch.first < end) {
             page.next = (!theirs.is_empty()).then(|| batch.end());
             if !batch.is_in(theirs) {
@@ -201,6 +208,8 @@ mod tests {
         assert_eq!(compared(&ours, &log(5, &["A1"])), (Some(5), 0, Some(6)));
         let expired = log(7, &["C3"]);
         assert_eq!(compared(&ours, &expired), (Some(7), 0, Some(8)));
+        let early = log(1, &["F6"]);
+        assert_eq!(compared(&ours, &early), (None, 0, Some(5)));
         let restarted = log(5, &[REPLICATION_ID]);
         assert_eq!(compared(&restarted, &ours).1, 0, "no client wrote it");
     }

@@ -1,19 +1,26 @@
 //! Pushes a topology to a node, and releases a node from its cluster.
 
+use std::time::Duration;
+
 use redis::Pipeline;
+use tokio::time::timeout;
 
 use super::hold::held_lines;
 use super::text::{lines, parse_version};
 use super::{Kvrocks, NOT_INITIALISED};
 use crate::engine::Engine;
+use crate::forks::Comparison;
 use crate::info::replication;
 use crate::names::NodeId;
-use crate::node::{Access, NodeError, Probe, Standing};
+use crate::node::{Access, NodeError, Standing};
 use crate::slots::SlotSet;
-use crate::topology::{Member, Past, Pushed, Role, Strayed, Topology};
+use crate::strays::{beyond, refine};
+use crate::topology::{Member, Pushed, Role, Strayed, Topology};
 
 /// Part of the error of a node that cannot forget its cluster because it has keys.
 const NOT_EMPTY: &str = "database is not empty";
+/// How long the logs of a node and its master may take to be compared. The node may be taking writes meanwhile.
+const COMPARE: Duration = Duration::from_millis(500);
 
 impl Kvrocks {
     /// The only path by which a node gets a new version and stays in its cluster. A node that becomes a replica
@@ -29,6 +36,17 @@ impl Kvrocks {
         let before = self.probe(node).await?;
         let past = topology.pasts.iter().find(|past| past.id == *id);
         let limit = past.and_then(|past| past.limit(&before));
+        let limit = match past.zip(limit) {
+            Some((past, limit)) if past.is_in_doubt(&before, limit) => {
+                let from = limit.min(before.sequence);
+                refine(
+                    limit,
+                    &before,
+                    self.compare_with_master(node, id, topology, from).await,
+                )
+            }
+            _ => limit,
+        };
         let is_noted = past.is_some_and(|past| past.is_noted);
         if let Some(strayed) = beyond(limit, before.sequence).filter(|_| !is_noted) {
             return Ok(Pushed::Strayed(strayed));
@@ -64,6 +82,21 @@ impl Kvrocks {
         } else {
             Pushed::Changed
         })
+    }
+
+    async fn compare_with_master(
+        &self,
+        node: &Access,
+        id: &NodeId,
+        topology: &Topology,
+        from: u64,
+    ) -> Option<Comparison> {
+        let member = |id: &NodeId| topology.members.iter().find(|member| member.id == *id);
+        let master = node.to(&member(member(id)?.master.as_ref()?)?.addr);
+        timeout(COMPARE, self.compare_logs(&master, node, from))
+            .await
+            .ok()?
+            .ok()?
     }
 
     /// A node with keys refuses to forget its cluster. So it first learns who owns its slots now, and then
@@ -110,69 +143,5 @@ impl Kvrocks {
     ) -> Result<(), NodeError> {
         let words = ["CLUSTERX", "SETNODES", lines, &version.to_string(), "force"];
         self.text(node, &words).await.map(drop)
-    }
-}
-
-impl Past {
-    /// Up to which sequence number the data of a future replica can belong to its shard; none if there is no
-    /// limit.
-    fn limit(&self, probe: &Probe) -> Option<u64> {
-        match probe.standing {
-            _ if self.shared_up_to.is_some() && probe.role == Role::Master => self.shared_up_to,
-            Standing::At(version) if !self.was_misled => self.forks.shared_since(version.max(1)),
-            // Somebody outside Portolan made it a master, and nobody knows what it has written since.
-            Standing::At(_) if probe.role == Role::Master => Some(0),
-            _ => self.forks.shared_since(self.synced_at),
-        }
-    }
-}
-
-/// The writes beyond the limit.
-fn beyond(limit: Option<u64>, sequence: u64) -> Option<Strayed> {
-    let writes = sequence.checked_sub(limit?).filter(|more| *more > 0)?;
-    Some(Strayed {
-        writes,
-        sequence,
-        is_told: false,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::forks::Forks;
-
-    #[test]
-    fn whoever_missed_a_fork_is_compared_whatever_it_is() {
-        let mut past = Past {
-            id: NodeId::random(),
-            forks: Forks::default(),
-            synced_at: 3,
-            was_misled: false,
-            shared_up_to: None,
-            is_noted: false,
-        };
-        past.forks.add(1, 0);
-        past.forks.add(4, 100);
-        past.forks.add(6, 300);
-        let limit = |past: &Past, standing, role| past.limit(&Probe::new(standing, role, 0));
-        for role in [Role::Master, Role::Slave] {
-            assert_eq!(limit(&past, Standing::At(3), role), Some(100));
-            assert_eq!(limit(&past, Standing::At(5), role), Some(300));
-            assert_eq!(limit(&past, Standing::At(6), role), None);
-            let outside = limit(&past, Standing::Outside, role);
-            assert_eq!(outside, Some(100), "it has lost its topology, not its data");
-        }
-        let went_back = Past {
-            shared_up_to: Some(40),
-            ..past.clone()
-        };
-        assert_eq!(limit(&went_back, Standing::At(5), Role::Master), Some(40));
-        past.was_misled = true;
-        assert_eq!(limit(&past, Standing::At(9), Role::Slave), Some(100));
-        assert_eq!(limit(&past, Standing::At(9), Role::Master), Some(0));
-        past.synced_at = 0;
-        let new = limit(&past, Standing::Outside, Role::Master);
-        assert_eq!(new, Some(0), "emptied, not new");
     }
 }

@@ -73,12 +73,24 @@ fn lineage(info: &str) -> Option<Lineage> {
     // The first offset that is not the parent's; -1 without a parent.
     let own = number::<u64>(info, "second_repl_offset");
     let parent = field(info, "master_replid2").zip(own);
-    let databases = info.lines().filter_map(|line| line.split_once(":keys="));
-    let keys = databases.filter_map(|(_, rest)| rest.split(',').next()?.parse::<u64>().ok());
+    // `db0:keys=5,expires=1,avg_ttl=0`
+    let count = |name: &str| -> u64 {
+        let databases = info.lines().filter(|line| line.contains(":keys="));
+        let counts = databases.filter_map(|line| {
+            line.split_once(name)?
+                .1
+                .split(',')
+                .next()?
+                .parse::<u64>()
+                .ok()
+        });
+        counts.sum()
+    };
     Some(Lineage {
         id: field(info, "master_replid")?.to_owned(),
         parent: parent.map(|(id, own)| (id.to_owned(), own.saturating_sub(1))),
-        keys: keys.sum(),
+        keys: count(":keys="),
+        expiring: count(",expires="),
         is_logged: field(info, "aof_enabled") == Some("1"),
         log_bytes: number(info, "aof_current_size")
             .filter(|_| field(info, "aof_rewrite_in_progress") == Some("0")),
@@ -100,7 +112,7 @@ mod tests {
         };
         let loaded = lineage(&info(101)).unwrap();
         assert_eq!(loaded.parent, Some(("old".into(), 100)));
-        assert_eq!(loaded.keys, 7);
+        assert_eq!((loaded.keys, loaded.expiring), (7, 1));
         assert_eq!(lineage(&info(-1)).unwrap().parent, None);
     }
 

@@ -67,7 +67,19 @@ impl Redis {
                      failed"
                 )))
             }
-            Presence::Silent | Presence::Another => self.seize(node).await,
+            // Waiting for a master that hangs takes long enough for the nodes to elect another replica.
+            Presence::Silent | Presence::Another => {
+                let now = self.view(node).await?;
+                let heir = old
+                    .slots
+                    .iter()
+                    .next()
+                    .and_then(|slot| now.get(now.owner(slot)?));
+                match heir.filter(|heir| heir.id != old.id && heir.id != now.me().id) {
+                    Some(heir) => Err(replaced_by(heir.addr.as_ref().unwrap_or(addr))),
+                    None => self.seize(node).await,
+                }
+            }
         }
     }
 

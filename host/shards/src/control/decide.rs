@@ -68,9 +68,7 @@ impl Situation<'_> {
     /// Whether a replica of a shard cannot answer because it is being held.
     fn is_holding(&self, shard: ProbedShard<'_>) -> bool {
         let pending = &self.observation.holds.pending;
-        shard
-            .replicas()
-            .any(|(node, seen)| seen.is_err() && pending.contains(&node.id))
+        shard.replicas().any(|(node, _)| pending.contains(&node.id))
     }
 }
 
@@ -85,6 +83,8 @@ pub(super) struct Decision {
     pub(super) notices: Vec<NewEvent>,
     /// Masters whose process is new, and whose data counts from now on.
     pub(super) trusted: Vec<(NodeId, Reading)>,
+    /// Masters that were restarted, and whose replicas cannot be compared with them yet.
+    unchecked: Vec<NodeId>,
     pub(super) repairs: Vec<(Node, Repair)>,
     /// Whether a shard is changing its master, so that the next rounds should come quickly.
     pub(super) is_urgent: bool,
@@ -96,7 +96,7 @@ impl Decision {
         let is_same = self.cluster.version == stored.version;
         self.trusted.clear();
         self.repairs.retain(|(node, repair)| match repair {
-            Repair::Hold => true,
+            Repair::Hold | Repair::Fence => true,
             Repair::Release | Repair::Resync => false,
             Repair::Push(_) | Repair::Compare(_) => {
                 is_same && stored.nodes().any(|(_, unchanged)| unchanged == node)
@@ -130,6 +130,7 @@ pub(super) fn decide(situation: &Situation<'_>) -> Decision {
         events: vec![],
         notices: vec![],
         trusted: vec![],
+        unchecked: vec![],
         repairs: vec![],
         is_urgent: false,
     };

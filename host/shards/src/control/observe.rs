@@ -19,6 +19,8 @@ use crate::probed::{ProbedShard, Seen};
 
 /// How long a replica may take to report its sequence number just before it takes over.
 const LAST_LOOK: Duration = Duration::from_millis(200);
+/// How long the logs of a replica and its restarted master may take to be compared.
+const COMPARE: Duration = Duration::from_secs(3);
 
 /// What one round has found out about a cluster.
 #[derive(Debug, Default)]
@@ -159,10 +161,8 @@ impl Observer<'_> {
             asked.push(async move {
                 let (engine, replica) = self.nodes.reach(self.cluster, node).ok()?;
                 let (_, master) = self.nodes.reach(self.cluster, master).ok()?;
-                let compared = self
-                    .nodes
-                    .in_time(self.cluster, engine.compare(&master, &replica, from));
-                Some((node.id.clone(), compared.await.ok()??))
+                let compared = timeout(COMPARE, engine.compare(&master, &replica, from));
+                Some((node.id.clone(), compared.await.ok()?.ok()??))
             });
         }
         join_all(asked).await.into_iter().flatten().collect()

@@ -20,7 +20,7 @@ use crate::store::ClusterStore;
 const EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Readings {
+pub(crate) struct Readings {
     /// The sequence number of each master in its last answer.
     masters: BTreeMap<NodeId, u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -144,6 +144,11 @@ impl Repairer {
                     "{addr} cannot be kept from copying its master, which may have lost data: it {error}"
                 )),
             },
+            Repair::Fence => {
+                // Without the fence, the writes that it takes meanwhile are counted.
+                let _ = self.holder.fence(&desired.cluster, node).await;
+                Outcome::Nothing
+            }
             Repair::Release => match self.release(desired, node).await {
                 Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Loading) => Outcome::Nothing,
                 Err(error) => Outcome::Conflict(format!("{addr} is still kept from its master: it {error}")),

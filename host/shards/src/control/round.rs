@@ -171,8 +171,9 @@ impl<'a> Rounds<'a> {
             health: &self.health,
             options,
             is_upgraded: self.store.is_upgraded(),
-            // Not in the same round for all clusters.
-            compares: (self.count + stored.created.0).is_multiple_of(COMPARE_EVERY),
+            // At first for what the last leader has left, and then not in the same round for all clusters.
+            compares: self.count == 1
+                || (self.count + stored.created.0).is_multiple_of(COMPARE_EVERY),
             differing: &differing,
         };
         let mut decision = decide(&situation);
@@ -255,7 +256,8 @@ impl<'a> Rounds<'a> {
             &self.health,
         );
         let mut busy = self.holder.holds().pending;
-        let mut seen = self.nodes.probe_all(cluster).await;
+        let mut seen = self.nodes.probe_but(cluster, &busy).await;
+        self.holder.forget_fences(cluster.version);
         let mut holds = self.holder.holds();
         holds.pending.append(&mut busy);
         let is_busy = |id: &_| holds.pending.contains(id);
@@ -269,6 +271,7 @@ impl<'a> Rounds<'a> {
             ballots: &ballots,
         };
         let mut evidence = observer.gather(&mut seen).await;
+        holds.pending.append(&mut self.holder.holds().pending);
         let moving = self.store.under_way(self.place).await;
         let Some(stored) = self.current().await? else {
             return Ok(None);

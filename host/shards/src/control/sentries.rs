@@ -29,6 +29,8 @@ pub(super) struct Holds {
     /// Those that have been told to. Kvrocks answers nothing for up to a second meanwhile.
     pub(super) pending: BTreeSet<NodeId>,
     pub(super) held: BTreeSet<NodeId>,
+    /// Masters that take no writes until their data is checked, with the version of their topology.
+    pub(super) fenced: BTreeMap<NodeId, u64>,
 }
 
 /// Holds and releases replicas. Clones share what is known.
@@ -66,6 +68,21 @@ impl Holder {
             holds.held.insert(node.id.clone());
         }
         held
+    }
+
+    pub(super) async fn fence(&self, cluster: &Cluster, node: &Node) -> Result<(), NodeError> {
+        let (engine, access) = self.nodes.reach(cluster, node)?;
+        // First: a fence whose answer is lost must be lifted, too.
+        self.holds
+            .lock()
+            .fenced
+            .insert(node.id.clone(), cluster.version);
+        engine.fence(&access).await
+    }
+
+    /// Forgets the fences that a later version of the topology lifts.
+    pub(super) fn forget_fences(&self, version: u64) {
+        self.holds.lock().fenced.retain(|_, at| *at >= version);
     }
 
     pub(super) fn released(&self, id: &NodeId) {

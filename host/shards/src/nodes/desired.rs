@@ -28,24 +28,15 @@ impl Desired {
 
     /// The topology of one node. For a master in a handover, its successor owns its slots already.
     pub(crate) fn of(&self, id: &NodeId) -> Cow<'_, Topology> {
-        let fenced = self.cluster.shards.iter().find_map(|shard| {
-            let handover = shard.handover.as_ref()?;
-            let is_there = shard.nodes.iter().any(|node| node.id == handover.to);
-            (shard.master()?.id == *id && is_there).then_some((&handover.to, &shard.slots))
-        });
-        let Some((successor, slots)) = fenced else {
-            return Cow::Borrowed(&self.topology);
-        };
-        let mut topology = self.topology.clone();
-        for member in &mut topology.members {
-            if member.id == *id {
-                member.slots = SlotSet::default();
-            } else if member.id == *successor {
-                (member.role, member.master) = (Role::Master, None);
-                member.slots = slots.clone();
+        let mut topology = Cow::Borrowed(&self.topology);
+        for shard in &self.cluster.shards {
+            if let Some(handover) = &shard.handover
+                && shard.master().is_some_and(|master| master.id == *id)
+            {
+                topology.to_mut().hand_over(id, &handover.to);
             }
         }
-        Cow::Owned(topology)
+        topology
     }
 
     /// The migration whose slots a master owns in its topology, although their keys may have left. Only the process

@@ -1,5 +1,7 @@
 //! Pushes the stored topology to nodes. Every push goes through [`Nodes::push`].
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use futures_util::future::join_all;
 use portolan_engine::{NodeAddr, NodeError, NodeId, Pushed, Standing, Strayed, Topology};
 use schemars::JsonSchema;
@@ -139,13 +141,13 @@ impl Nodes {
         };
         let drops_them = self.drops_writes(&desired.cluster, node).await;
         if !strayed.is_told {
+            let is_first = AtomicBool::new(false);
             if !drops_them {
-                self.store
-                    .update(place, |cluster| {
-                        mark(cluster, &node.id, strayed);
-                        Ok(vec![])
-                    })
-                    .await?;
+                let marked = self.store.update(place, |cluster| {
+                    is_first.store(mark(cluster, &node.id, strayed), Ordering::Relaxed);
+                    Ok(vec![])
+                });
+                marked.await?;
             }
             let pasts = &mut topology.to_mut().pasts;
             let past = pasts.iter_mut().find(|past| past.id == node.id);
@@ -153,6 +155,9 @@ impl Nodes {
             match push(&topology).await {
                 // As a master, it has taken writes up to the last moment.
                 Ok(Pushed::Strayed(last)) if last.writes > strayed.writes => strayed = last,
+                // A request and the leader may push at the same time: one of them reports it.
+                Ok(Pushed::Unchanged) if drops_them => return Ok(Pushed::Unchanged),
+                Ok(_) if !drops_them && !is_first.into_inner() => return Ok(Pushed::Changed),
                 Ok(_) => {}
                 Err(error) => {
                     self.note_strayed(place, node, strayed, drops_them).await?;
@@ -281,9 +286,12 @@ impl Nodes {
     }
 }
 
-/// Records that a node keeps writes of its own.
-fn mark(cluster: &mut Cluster, id: &NodeId, strayed: Strayed) {
+/// Records that a node keeps writes of its own, and returns whether that is new.
+fn mark(cluster: &mut Cluster, id: &NodeId, strayed: Strayed) -> bool {
+    let mut is_new = false;
     cluster.change_node(id, |node| {
+        is_new = !node.needs_resync;
         (node.needs_resync, node.strayed_at) = (true, strayed.sequence);
     });
+    is_new
 }

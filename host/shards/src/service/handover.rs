@@ -1,9 +1,10 @@
 //! Manual failover from a Kvrocks master that answers: see [`Handover`](crate::model::Handover).
 
 use portolan_engine::{Arrival, NodeError, Probe, Standing};
+use tokio::time::{Instant, sleep};
 
 use super::Push;
-use super::failover::Failover;
+use super::failover::{Failover, LOOK_AGAIN};
 use crate::control::complete_handover;
 use crate::error::ShardsError;
 use crate::events::EventKind;
@@ -165,8 +166,13 @@ impl Failover<'_> {
             };
             let transfer = nodes.transfer(&job, job.slots, source, self.master)?;
             let failed = || ShardsError::node(&self.master.addr);
-            if engine.arrival(&transfer).await.map_err(failed())? == Arrival::Open {
+            // It deletes what has arrived, which its replica must get, too.
+            let deadline = Instant::now() + self.request.sync_timeout();
+            while engine.arrival(&transfer).await.map_err(failed())? == Arrival::Open
+                && Instant::now() < deadline
+            {
                 engine.abort_import(&transfer).await.map_err(failed())?;
+                sleep(2 * LOOK_AGAIN).await;
             }
         }
         Ok(())

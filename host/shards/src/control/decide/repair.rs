@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_engine::{NodeError, Probe, Role, Standing};
+use portolan_engine::{NodeError, NodeId, Probe, Role, Standing};
 
 use super::data::was_replaced;
 use super::{Decision, Situation};
@@ -26,6 +26,8 @@ pub(in crate::control) enum Repair {
     Compare(Standing),
     /// Keep it from its master.
     Hold,
+    /// Keep it from taking writes until the next version.
+    Fence,
     /// Let it follow its master again.
     Release,
     /// Replace its data with a full copy.
@@ -73,6 +75,12 @@ pub(super) fn decide(situation: &Situation<'_>, decision: &mut Decision) {
         );
         decision.events.push((EventKind::TopologyPushed, text));
     }
+    let is_stuck = |(id, version): (&NodeId, &u64)| {
+        *version == decision.cluster.version && !decision.unchecked.contains(id)
+    };
+    if observation.holds.fenced.iter().any(is_stuck) {
+        decision.cluster.say_again();
+    }
     let cluster = &decision.cluster;
     let is_current = observation.is_settled || cluster.version != situation.cluster.version;
     let (mut repairs, mut notices) = (vec![], vec![]);
@@ -91,7 +99,16 @@ pub(super) fn decide(situation: &Situation<'_>, decision: &mut Decision) {
                 repairs.push((node.clone(), Repair::Hold));
                 continue;
             }
-            let is_unchecked = node.role == Role::Master && source == Source::Suspect;
+            // What it takes now is lost if a replica replaces it.
+            let is_fenced = observation.holds.fenced.contains_key(&node.id);
+            if decision.unchecked.contains(&node.id) && !is_fenced && !cluster.engine.hands_over() {
+                repairs.push((node.clone(), Repair::Fence));
+                continue;
+            }
+            // One that stays although it has lost data goes on serving.
+            let stays = shard.shard.loss.is_some()
+                && probe.is_some_and(|it| it.standing != Standing::Outside);
+            let is_unchecked = node.role == Role::Master && source == Source::Suspect && !stays;
             let Some(probe) = probe.filter(|_| is_current && !is_unchecked) else {
                 continue;
             };

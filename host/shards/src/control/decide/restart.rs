@@ -13,6 +13,9 @@ use crate::events::{EventKind, writes_lost};
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
+/// How many entries a replica may be ahead of a master that has all of its writes.
+const OWN_ENTRIES: u64 = 8;
+
 /// A replica with writes that its restarted master lacks.
 struct Witness<'a> {
     node: &'a Node,
@@ -45,8 +48,14 @@ pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision
         .copies()
         .filter_map(witness)
         .partition(|it| it.probe.is_linked);
-    if !is_accepted && known.is_some() && awaits_replica(situation, shard) {
+    if !is_accepted
+        && known.is_some()
+        && (situation.is_holding(shard) || awaits_replica(situation, shard))
+    {
         decision.is_urgent = true;
+        if situation.options.automatic_failover && situation.is_holding(shard) {
+            decision.unchecked.push(master.id.clone());
+        }
         return;
     }
     if !is_accepted && !in_time.is_empty() {
@@ -213,6 +222,15 @@ fn retained(master: &Lineage, id: &str) -> Option<u64> {
     (!master.is_logged).then(|| parent.map_or(0, |(_, sequence)| *sequence))
 }
 
+/// How many keys a restarted master lacks. Those that expire may have done so meanwhile, unless it has loaded nothing.
+fn fewer_keys(other: &Lineage, master: &Lineage) -> u64 {
+    let lasting = |it: &Lineage| it.keys.saturating_sub(it.expiring);
+    match master.keys == 0 && !master.is_logged && master.parent.is_none() {
+        true => other.keys,
+        false => lasting(other).saturating_sub(lasting(master)),
+    }
+}
+
 /// By how many bytes a master's append-only file has become shorter.
 fn cut_off(was: &Lineage, is: &Lineage) -> Option<u64> {
     was.log_bytes?
@@ -226,14 +244,15 @@ fn lost_since(known: &Reading, now: &Probe) -> Option<(u64, &'static str)> {
         (_, None) => (known.sequence.saturating_sub(now.sequence), "writes"),
         (None, Some(_)) => return None,
         (Some(was), Some(is)) => {
-            let keys = (was.keys.saturating_sub(is.keys), "keys");
+            let keys = (fewer_keys(was, is), "keys");
             match retained(is, &was.id) {
                 // Keys expire and are deleted, and a log is rewritten. Both at once are a loss.
-                None if is.keys * 2 < was.keys || cut_off(was, is).is_some() => keys,
+                None if cut_off(was, is).is_some() => (was.keys.saturating_sub(is.keys), "keys"),
+                None if keys.0 * 2 > was.keys => keys,
                 None => return None,
                 Some(retained) if retained > 0 && retained >= known.sequence => return None,
                 // Pings move the offset, too. A snapshot that was saved on the way down has all writes.
-                Some(_) if keys.0 > 0 && (is.keys * 2 < was.keys || was.unsaved > 0) => keys,
+                Some(_) if keys.0 > 0 && (keys.0 * 2 > was.keys || was.unsaved > 0) => keys,
                 Some(retained) if was.unsaved > 0 && was.keys > 0 => {
                     (known.sequence.saturating_sub(retained), "bytes")
                 }
@@ -264,11 +283,12 @@ fn witness<'a>(
             let ahead = probe.sequence.saturating_sub(master.sequence);
             let ahead = if probe.is_linked { 0 } else { ahead };
             match situation.evidence(shard).comparisons.get(&node.id) {
-                Some(Comparison::Contained) => return None,
+                // A node that compares histories logs an entry of its own whenever it starts.
+                Some(Comparison::Contained) if ahead <= OWN_ENTRIES => return None,
                 Some(Comparison::Diverged { shared, missing }) => {
-                    ((ahead.max(*missing), "writes"), *shared)
+                    ((ahead.max(*missing), "writes"), shared.unwrap_or(0))
                 }
-                None => ((ahead, "writes"), 0),
+                _ => ((ahead, "writes"), 0),
             }
         }
     };
@@ -285,8 +305,7 @@ fn more_by_lineage(
     (master, known): (&Lineage, Option<&Reading>),
     (replica, sequence): (&Lineage, u64),
 ) -> Option<(u64, &'static str)> {
-    let keys =
-        Some((replica.keys.saturating_sub(master.keys), "keys")).filter(|(more, _)| *more > 0);
+    let keys = Some((fewer_keys(replica, master), "keys")).filter(|(more, _)| *more > 0);
     if replica.id == master.id {
         return None;
     }

@@ -171,7 +171,7 @@ fn a_master_that_is_back_with_less_is_replaced_at_once() {
 fn new_writes_do_not_hide_that_a_master_has_lost_old_ones() {
     let mut leader = Leader::of(1);
     leader.comparison = Some(Comparison::Diverged {
-        shared: 60,
+        shared: Some(60),
         missing: 40,
     });
     leader.round(&[master("second", 130), held(100)]);
@@ -209,6 +209,7 @@ fn a_redis_master_is_judged_by_what_it_has_loaded() {
         id: id.into(),
         parent: None,
         keys,
+        expiring: 0,
         is_logged: log_bytes.is_some(),
         log_bytes,
         unsaved: 0,

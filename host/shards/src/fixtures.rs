@@ -1,0 +1,69 @@
+//! The documents of feature level 2 with all fields that it has added: `tests/level-2.json`. Every later release reads
+//! them whole, and a group that is not upgraded yet gets none of their new fields.
+
+use portolan_consensus::Journal;
+use portolan_consensus::documents::{Document, decode, encode};
+use serde_json::Value;
+
+use crate::control::Readings;
+use crate::events::EventKind;
+use crate::migration::Migrations;
+use crate::model::Cluster;
+use crate::model::samples::cluster;
+
+const FIXTURE: &str = include_str!("../tests/level-2.json");
+
+/// Whether `written` has all that `fixture` has. Later releases add fields.
+fn has_all(written: &Value, fixture: &Value) -> bool {
+    match (written, fixture) {
+        (Value::Object(ours), Value::Object(theirs)) => theirs
+            .iter()
+            .all(|(key, theirs)| ours.get(key).is_some_and(|ours| has_all(ours, theirs))),
+        (Value::Array(ours), Value::Array(theirs)) => {
+            ours.len() == theirs.len() && ours.iter().zip(theirs).all(|(a, b)| has_all(a, b))
+        }
+        (ours, theirs) => ours == theirs,
+    }
+}
+
+fn is_read_whole<D: Document>(key: &str) {
+    let fixture = &serde_json::from_str::<Value>(FIXTURE).unwrap()[key];
+    let document: D = decode(key, fixture.to_string().as_bytes()).unwrap();
+    let written = serde_json::from_slice(&encode(&document)).unwrap();
+    assert!(has_all(&written, fixture), "{key}: {written}");
+}
+
+#[test]
+fn the_documents_of_level_2_are_read_whole() {
+    is_read_whole::<Cluster>("cluster/ns/c");
+    is_read_whole::<Migrations>("migrations/ns/c");
+    is_read_whole::<Readings>("reached/ns/c");
+    is_read_whole::<Journal<EventKind>>("events/ns/c");
+}
+
+#[test]
+fn what_level_2_has_added_is_not_written_unless_it_is_used() {
+    let mut queue = Migrations::default();
+    queue.add("5".parse().unwrap(), 1, false);
+    let written = [
+        encode(&cluster(2, 2)),
+        encode(&queue),
+        encode(&Readings::default()),
+    ]
+    .concat();
+    let written = String::from_utf8(written).unwrap();
+    for field in [
+        "handover",
+        "loss",
+        "shared_up_to",
+        "is_volatile",
+        "force",
+        "processes",
+        "lineages",
+    ] {
+        assert!(
+            FIXTURE.contains(field) && !written.contains(field),
+            "{field}"
+        );
+    }
+}
