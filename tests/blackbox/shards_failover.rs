@@ -45,7 +45,7 @@ async fn a_new_leader_goes_on_watching() {
 #[tokio::test]
 async fn a_master_without_a_replica_that_answers_is_not_replaced_and_the_reason_is_told() {
     needs_kvrocks!();
-    let mut stage = RealStage::kvrocks(1, 2).await;
+    let mut stage = RealStage::small(&kvrocks(), 1, 2).await;
     stage.nodes[1].kill();
     stage.event("node-down").await;
     stage.nodes[0].kill();
@@ -102,7 +102,7 @@ async fn a_failover_by_hand_waits_for_the_replica_or_changes_nothing() {
 #[tokio::test]
 async fn nodes_that_are_behind_or_differ_are_mended_and_one_that_is_ahead_is_reported() {
     needs_kvrocks!();
-    let stage = RealStage::kvrocks(1, 2).await;
+    let stage = RealStage::small(&kvrocks(), 1, 2).await;
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);
     let (id, replica_id) = (master.id().await, replica.id().await);
     let topology = |version: &str| {
@@ -166,10 +166,10 @@ async fn a_master_that_the_leader_alone_does_not_reach_stays_until_a_majority_do
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);
     let leader = u8::try_from(stage.group.leader().await).unwrap();
 
+    // A replica that hears its master objects before any vote.
+    replica.cut_from(master);
     network.cut(leader, MASTER);
-    let event = stage.event("failover-refused").await;
-    let text = event["text"].as_str().unwrap();
-    assert!(text.contains("only 1 of 3 voters cannot reach"), "{text}");
+    stage.refusal("only 1 of 3 voters cannot reach").await;
     assert_eq!(stage.master(0).await.unwrap(), master.addr());
 
     network.cut((leader + 1) % 3, MASTER);

@@ -285,12 +285,7 @@ async fn a_replica_that_is_too_far_behind_takes_over_only_when_it_is_told_to() {
     // Wait until a probe has seen the last write, and the store has it too.
     tokio::time::sleep(std::time::Duration::from_secs(12)).await;
     stage.nodes[0].kill();
-    let behind = format!("{LOST} writes behind");
-    eventually("the failover is refused for the lag", async || {
-        let event = stage.event("failover-refused").await.to_string();
-        event.contains(&behind).then_some(()).ok_or(event)
-    })
-    .await;
+    stage.refusal(&format!("{LOST} writes behind")).await;
     assert_eq!(stage.master(0).await.unwrap(), stage.nodes[0].addr());
 
     let path = format!("{CLUSTER}/shards/0/failover");

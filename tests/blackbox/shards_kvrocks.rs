@@ -1,14 +1,14 @@
 //! What Kvrocks does that no other server does, under the daemon.
 
-use portolan_tests::{Resp, needs_kvrocks};
+use portolan_tests::{Resp, eventually, needs_kvrocks};
 use serde_json::{Value, json};
 
-use crate::stage::{CLUSTER, RealStage, key_in, put, takes_write};
+use crate::stage::{CLUSTER, RealStage, key_in, kvrocks, put, takes_write};
 
 #[tokio::test]
 async fn a_node_that_is_taken_out_is_let_go_with_its_data_and_taken_in_again_once_it_is_emptied() {
     needs_kvrocks!();
-    let stage = RealStage::kvrocks(1, 2).await;
+    let stage = RealStage::small(&kvrocks(), 1, 2).await;
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);
     put(master, "a", "1").await;
     replica.caught_up_with(master).await;
@@ -34,15 +34,21 @@ async fn a_node_that_is_taken_out_is_let_go_with_its_data_and_taken_in_again_onc
     assert_eq!(flushed, Resp::ok());
     let reply = client.post(&nodes, &add).await;
     assert_eq!(reply.status, 201, "{}", reply.complaint());
+    eventually("it has all keys again", async || {
+        let keys = Vec::from_iter(replica.keys().await);
+        (keys == ["a", "b"])
+            .then_some(())
+            .ok_or(format!("{keys:?}"))
+    })
+    .await;
     replica.caught_up_with(master).await;
-    assert_eq!(Vec::from_iter(replica.keys().await), ["a", "b"]);
     assert_eq!(replica.value("a").await, Ok(Some("1".into())));
 }
 
 #[tokio::test]
 async fn a_master_that_cannot_pause_writes_is_replaced_by_hand_with_and_without_force() {
     needs_kvrocks!();
-    let stage = RealStage::kvrocks(1, 2).await;
+    let stage = RealStage::small(&kvrocks(), 1, 2).await;
     let path = format!("{CLUSTER}/shards/0/failover");
     for (old, body) in [(0, json!({})), (1, json!({"force": true}))] {
         let (old, new) = (&stage.nodes[old], &stage.nodes[1 - old]);
@@ -60,7 +66,7 @@ async fn a_master_that_cannot_pause_writes_is_replaced_by_hand_with_and_without_
 #[tokio::test]
 async fn a_replica_that_somebody_else_told_a_higher_version_still_takes_over() {
     needs_kvrocks!();
-    let mut stage = RealStage::kvrocks(1, 2).await;
+    let mut stage = RealStage::small(&kvrocks(), 1, 2).await;
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);
     let lines = format!(
         "{0} 127.0.0.1 {1} master - 0-16383\n{2} 127.0.0.1 {3} slave {0}",
@@ -85,7 +91,7 @@ async fn a_replica_that_somebody_else_told_a_higher_version_still_takes_over() {
 #[tokio::test]
 async fn the_same_slots_go_there_and_back_and_there_again_with_their_keys() {
     needs_kvrocks!();
-    let stage = RealStage::kvrocks(2, 1).await;
+    let stage = RealStage::small(&kvrocks(), 2, 1).await;
     let key = key_in(5);
     put(&stage.nodes[0], &key, "0").await;
     for round in 1..=4 {
@@ -107,7 +113,7 @@ async fn the_same_slots_go_there_and_back_and_there_again_with_their_keys() {
 #[tokio::test]
 async fn a_part_of_what_was_sent_away_comes_back_and_takes_writes() {
     needs_kvrocks!();
-    let stage = RealStage::kvrocks(2, 1).await;
+    let stage = RealStage::small(&kvrocks(), 2, 1).await;
     let id = stage.migrate(json!({"target": 1, "slot": "0-9"})).await[0];
     stage.job_is(id, "done").await;
     let id = stage.migrate(json!({"target": 0, "slot": "4-6"})).await[0];

@@ -8,7 +8,7 @@ use portolan_tests::{
 use serde_json::{Value, json};
 
 use crate::stage::{
-    CLUSTER, RealStage, config_set, hold_migration, key_in, put, release_migration,
+    CLUSTER, RealStage, config_set, hold_migration, key_in, kvrocks, put, release_migration,
 };
 
 /// Has a node note all commands from now on, for [`asked`].
@@ -32,7 +32,7 @@ async fn asked(node: &RedisServer) -> usize {
 #[tokio::test]
 async fn a_thousand_slots_move_under_load_and_no_value_is_wrong_or_lost() {
     needs_kvrocks!();
-    let stage = RealStage::kvrocks(2, 1).await;
+    let stage = RealStage::small(&kvrocks(), 2, 1).await;
     let mut client = ClusterClient::new(&stage.seeds(), None);
     let mut written = BTreeMap::new();
     for n in 0..3_000 {
@@ -69,7 +69,7 @@ async fn a_thousand_slots_move_under_load_and_no_value_is_wrong_or_lost() {
 #[tokio::test]
 async fn a_queue_runs_one_after_the_other_and_can_be_paused_cancelled_and_resumed() {
     needs_kvrocks!();
-    let stage = RealStage::kvrocks(2, 1).await;
+    let stage = RealStage::small(&kvrocks(), 2, 1).await;
     let client = stage.client();
     let act = async |id: u64, action: &str| {
         let path = format!("{CLUSTER}/migrations/{id}/{action}");
@@ -133,7 +133,7 @@ async fn a_new_leader_finishes_what_the_old_one_began_and_begins_it_no_second_ti
 #[tokio::test]
 async fn a_target_that_dies_costs_attempts_and_no_data() {
     needs_kvrocks!();
-    let mut stage = RealStage::kvrocks(2, 1).await;
+    let mut stage = RealStage::small(&kvrocks(), 2, 1).await;
     let key = key_in(5);
     put(&stage.nodes[0], &key, "value").await;
     stage.nodes[1].kill();
@@ -158,7 +158,7 @@ async fn a_target_that_dies_costs_attempts_and_no_data() {
 #[tokio::test]
 async fn slots_that_somebody_sent_away_without_telling_are_found_again() {
     needs_kvrocks!();
-    let stage = RealStage::kvrocks(3, 1).await;
+    let stage = RealStage::small(&kvrocks(), 3, 1).await;
     let key = key_in(5);
     put(&stage.nodes[0], &key, "value").await;
     // A migration by hand to shard 1, after which nobody changes the topology: the abandoned success.
@@ -186,7 +186,7 @@ async fn slots_that_somebody_sent_away_without_telling_are_found_again() {
 #[tokio::test]
 async fn wrong_migrations_are_refused_with_a_sentence() {
     needs_kvrocks!();
-    let stage = RealStage::kvrocks(2, 1).await;
+    let stage = RealStage::small(&kvrocks(), 2, 1).await;
     let client = stage.client();
     let path = format!("{CLUSTER}/migrate");
     let cases = [

@@ -9,12 +9,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::stage::{CLUSTER, RealStage};
+use crate::stage::{CLUSTER, RealStage, kvrocks};
 
 #[tokio::test]
 async fn a_cluster_has_settings_of_its_own() {
     needs_kvrocks!();
-    let mut stage = RealStage::kvrocks(1, 2).await;
+    let mut stage = RealStage::small(&kvrocks(), 1, 2).await;
     let client = stage.client();
     let path = format!("{CLUSTER}/settings");
     let settings = client.get(&path).await.json()["data"].clone();
@@ -109,7 +109,7 @@ async fn a_node_that_has_moved_is_found_at_its_new_address_and_no_other_node_is(
 #[tokio::test]
 async fn what_the_nodes_know_better_is_adopted_or_overwritten_as_the_operator_says() {
     needs_kvrocks!();
-    let stage = RealStage::kvrocks(1, 2).await;
+    let stage = RealStage::small(&kvrocks(), 1, 2).await;
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);
     let (master_id, replica_id) = (master.id().await, replica.id().await);
     // Somebody swaps the two by hand, at a higher version.
@@ -152,7 +152,8 @@ async fn what_the_nodes_know_better_is_adopted_or_overwritten_as_the_operator_sa
     assert_eq!(reply.json()["pushed"]["failed"], json!([]));
     assert_eq!(stage.master(0).await.unwrap(), master.addr());
     assert_eq!(replica.follows().await, Some(master.addr()));
-    assert_eq!(replica.topology_version().await, 8);
+    // The failover took two versions: one to fence the master, one to replace it.
+    assert_eq!(replica.topology_version().await, 9);
 }
 
 #[tokio::test]
@@ -210,7 +211,7 @@ async fn a_password_that_the_nodes_have_changed_is_taken_over() {
 #[tokio::test]
 async fn a_node_that_is_taken_out_while_it_is_down_is_told_when_it_comes_back() {
     needs_kvrocks!();
-    let mut stage = RealStage::kvrocks(1, 2).await;
+    let mut stage = RealStage::small(&kvrocks(), 1, 2).await;
     let (addr, id) = (stage.nodes[1].addr(), stage.nodes[1].id().await);
     stage.nodes[1].kill();
     stage.event("node-down").await;

@@ -102,6 +102,15 @@ impl RealStage {
         .await;
     }
 
+    /// Waits until a failover is refused for this reason. Others may come first.
+    pub(crate) async fn refusal(&self, reason: &str) {
+        eventually(&format!("a failover is refused: {reason}"), async || {
+            let event = self.event("failover-refused").await.to_string();
+            event.contains(reason).then_some(()).ok_or(event)
+        })
+        .await;
+    }
+
     /// The server at an address.
     pub(crate) fn server(&mut self, addr: &str) -> &mut RedisServer {
         let mut nodes = self.nodes.iter_mut();

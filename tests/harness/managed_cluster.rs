@@ -135,7 +135,7 @@ impl ManagedCluster {
         let path = format!("{CLUSTER}/shards/{shard}/nodes");
         let reply = self.client().send("GET", &path, &[], "").await?;
         let nodes = reply.json()["data"]["nodes"].clone();
-        let nodes = nodes.as_array().ok_or("no nodes")?;
+        let nodes = nodes.as_array().ok_or_else(|| reply.complaint())?;
         let master = nodes.iter().find(|node| node["role"] == "master");
         let addr = master.and_then(|node| node["addr"].as_str());
         addr.map(str::to_owned).ok_or_else(|| format!("{nodes:?}"))

@@ -75,7 +75,9 @@ impl Process {
         }
         let listed = Listed::parse(text, self.options.version)?;
         topology.replace(listed, version, force, self.port);
-        if std::mem::take(&mut self.faults.fail_replication_change) {
+        let is_replica = topology.me.as_ref().is_some_and(|me| me.master.is_some());
+        let changes_role = is_replica != self.memory.upstream.is_some();
+        if changes_role && std::mem::take(&mut self.faults.fail_replication_change) {
             // The version has changed and the role has not (#3497). Read: the beginning of the error.
             return err(
                 "failed to set master-replica replication: failed to add master: it was told to",

@@ -127,7 +127,8 @@ impl KvrocksNode {
         self.with(|process| process.faults.drop_setnodes_reply = true);
     }
 
-    /// The next CLUSTERX SETNODES stores its version, fails to change whom the node follows, and says so.
+    /// The next CLUSTERX SETNODES with another role for the node stores its version, fails to change the role, and
+    /// says so.
     pub fn fail_next_replication_change(&self) {
         self.with(|process| process.faults.fail_replication_change = true);
     }
