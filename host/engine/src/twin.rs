@@ -56,8 +56,13 @@ pub struct Twin {
     /// Wakes the calls that wait for a node to answer again, or to end.
     released: Notify,
     patience: Duration,
-    /// Decides how long each request is under way; none if they arrive at once.
-    delays: Option<Mutex<StdRng>>,
+    simulation: Option<Simulation>,
+}
+
+struct Simulation {
+    /// Decides how long each request is under way.
+    delays: Mutex<StdRng>,
+    log: Box<dyn Fn(String) + Send + Sync>,
 }
 
 impl Twin {
@@ -72,17 +77,18 @@ impl Twin {
     }
 
     /// A network for simulations: each request takes a moment that `seed` decides, and nodes bring their own ids, so
-    /// that nobody draws random ones.
-    pub fn seeded(seed: u64) -> Arc<Self> {
-        Self::new(PATIENCE, Some(StdRng::seed_from_u64(seed)))
+    /// that nobody draws random ones. `log` gets a line whenever a node applies a topology.
+    pub fn seeded(seed: u64, log: impl Fn(String) + Send + Sync + 'static) -> Arc<Self> {
+        let simulation = Simulation { delays: Mutex::new(StdRng::seed_from_u64(seed)), log: Box::new(log) };
+        Self::new(PATIENCE, Some(simulation))
     }
 
-    fn new(patience: Duration, delays: Option<StdRng>) -> Arc<Self> {
+    fn new(patience: Duration, simulation: Option<Simulation>) -> Arc<Self> {
         Arc::new(Self {
             world: Mutex::default(),
             released: Notify::new(),
             patience,
-            delays: delays.map(Mutex::new),
+            simulation,
         })
     }
 

@@ -39,8 +39,8 @@ impl Twin {
         node: &Access,
         act: impl FnOnce(&mut World) -> Result<T, NodeError>,
     ) -> Result<T, NodeError> {
-        if let Some(delays) = &self.delays {
-            let ms = delays.lock().random_range(0..=MOST_DELAY_MS);
+        if let Some(simulation) = &self.simulation {
+            let ms = simulation.delays.lock().random_range(0..=MOST_DELAY_MS);
             sleep(Duration::from_millis(ms)).await;
         }
         let give_up = Instant::now() + self.patience;
@@ -69,7 +69,7 @@ impl Engine for Twin {
         let digits = node.addr.host().replace('.', "a");
         let id = format!("{digits:0>40}").parse().ok();
         self.on(node, |node| Fitness {
-            id: id.filter(|_| self.delays.is_some()),
+            id: id.filter(|_| self.simulation.is_some()),
             in_cluster: node.membership.is_some(),
             is_empty: node.data.is_empty(),
         })

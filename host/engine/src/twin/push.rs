@@ -120,9 +120,10 @@ impl Twin {
         manner: Manner,
     ) -> Result<(Pushed, Probe), NodeError> {
         let broken = || NodeError::Unreachable("the connection broke".into());
+        let (addr, version) = (&node.addr, topology.version);
         let set = self.at(node, |world| {
             let topology = world.shared(topology);
-            let set = world.change(&node.addr, |node| {
+            let set = world.change(addr, |node| {
                 let lost = node.losses.pop_front();
                 if lost == Some(Lost::Request) {
                     return Err(broken());
@@ -130,6 +131,11 @@ impl Twin {
                 let pushed = node.considers(id, &topology, manner.force)?;
                 if pushed == Pushed::Changed {
                     node.apply(id, topology, manner.is_held);
+                    if let Some(simulation) = &self.simulation {
+                        let (role, sequence) = (node.role(), node.data.sequence());
+                        let held = ["", ", held"][usize::from(node.is_held)];
+                        (simulation.log)(format!("{addr} applies version {version}: {role:?}{held} at {sequence}"));
+                    }
                 }
                 match lost {
                     Some(_) => Err(broken()),

@@ -35,7 +35,9 @@ pub(crate) struct Stage {
 
 impl Stage {
     pub(crate) fn new(seed: u64, password: &'static str) -> Self {
-        let (twin, trace) = (Twin::seeded(seed), Arc::new(Trace::new()));
+        let trace = Arc::new(Trace::new());
+let log = trace.clone();
+let twin = Twin::seeded(seed, move |line| log.note(line));
         let history = Arc::new(History::new(&twin, &trace));
         let group = MemoryGroup::new(!seed, history.clone(), twin.clone(), password);
         let shards = Shards::in_group(
