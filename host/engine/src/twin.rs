@@ -79,7 +79,10 @@ impl Twin {
     /// A network for simulations: each request takes a moment that `seed` decides, and nodes bring their own ids, so
     /// that nobody draws random ones. `log` gets a line whenever a node applies a topology.
     pub fn seeded(seed: u64, log: impl Fn(String) + Send + Sync + 'static) -> Arc<Self> {
-        let simulation = Simulation { delays: Mutex::new(StdRng::seed_from_u64(seed)), log: Box::new(log) };
+        let simulation = Simulation {
+            delays: Mutex::new(StdRng::seed_from_u64(seed)),
+            log: Box::new(log),
+        };
         Self::new(PATIENCE, Some(simulation))
     }
 

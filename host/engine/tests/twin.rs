@@ -240,7 +240,7 @@ async fn a_replica_keeps_diverged_writes_until_it_is_resynchronised_unless_it_co
         let pair = Pair::with(settings).await;
         let (twin, [master, replica]) = (&pair.twin, &pair.nodes);
         pair.write(&["a", "b"]);
-        let shared = pair.probe(0).await.unwrap().sequence - 1;
+        let shared = Some(pair.probe(0).await.unwrap().sequence - 1);
         twin.cut_log(pair.master(), 1);
         twin.restart(pair.master());
         pair.write(&["c", "d"]);

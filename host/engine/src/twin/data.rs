@@ -125,20 +125,20 @@ impl Data {
     }
 
     /// Compares this log with a master's, from the last entry at or before `from` that both have.
-    pub(super) fn compare(&self, master: &Self, from: u64) -> Comparison {
+    pub(super) fn compare(&self, master: &Self, from: u64) -> Option<Comparison> {
         let before = &self.log[..self.place_of(from + 1)];
         let start = before.iter().rposition(|entry| master.has(entry));
-        let (mut shared, mut missing) = (0, 0);
+        let (mut shared, mut missing) = (None, 0);
         for entry in &self.log[start.unwrap_or(0)..] {
             if !master.has(entry) {
                 missing += u64::from(!matches!(*entry.change, Change::Start));
             } else if missing == 0 {
-                shared = entry.sequence;
+                shared = Some(entry.sequence);
             }
         }
         match missing {
-            0 => Comparison::Contained,
-            missing => Comparison::Diverged { shared, missing },
+            0 => shared.map(|_| Comparison::Contained),
+            missing => Some(Comparison::Diverged { shared, missing }),
         }
     }
 

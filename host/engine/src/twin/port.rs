@@ -103,6 +103,10 @@ impl Engine for Twin {
         self.follow_nobody(node).await
     }
 
+    async fn fence(&self, node: &Access) -> Result<(), NodeError> {
+        self.give_slots_away(node).await
+    }
+
     async fn release(&self, node: &Access, topology: &Topology) -> Result<(), NodeError> {
         self.follow_again(node, topology).await
     }
@@ -114,8 +118,7 @@ impl Engine for Twin {
         from: u64,
     ) -> Result<Option<Comparison>, NodeError> {
         let ours = self.on(replica, |node| node.data.clone()).await?;
-        self.on(master, |node| Some(ours.compare(&node.data, from)))
-            .await
+        self.on(master, |node| ours.compare(&node.data, from)).await
     }
 
     async fn resync(

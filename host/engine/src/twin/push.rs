@@ -1,16 +1,24 @@
 //! Gives nodes topologies. Each operation makes the requests that the engine for Kvrocks makes, so the same things
 //! can happen between them.
 
+use std::time::Duration;
+
+use tokio::time::timeout;
+
 use super::Twin;
 use super::node::Lost;
 use super::port::gone;
 use crate::engine::Engine;
+use crate::forks::Comparison;
 use crate::names::NodeId;
 use crate::node::{Access, NodeError, Probe, Standing};
-use crate::topology::{Past, Pushed, Role, Strayed, Topology};
+use crate::strays::{beyond, refine};
+use crate::topology::{Pushed, Role, Strayed, Topology};
 
 /// How far a replica gets ahead of its master in order to get a full copy.
 const LEAD: u64 = 100_000;
+/// How long the logs of a node and its master may take to be compared.
+const COMPARE: Duration = Duration::from_millis(500);
 
 /// How a node gets a topology.
 #[derive(Clone, Copy)]
@@ -29,7 +37,15 @@ impl Twin {
     ) -> Result<Pushed, NodeError> {
         let before = self.probe(node).await?;
         let past = topology.pasts.iter().find(|past| past.id == *id);
-        let limit = past.and_then(|past| limit(past, &before));
+        let limit = past.and_then(|past| past.limit(&before));
+        let limit = match past.zip(limit) {
+            Some((past, limit)) if past.is_in_doubt(&before, limit) => {
+                let compared =
+                    self.compare_with_master(node, id, topology, limit.min(before.sequence));
+                refine(limit, &before, compared.await)
+            }
+            _ => limit,
+        };
         let is_noted = past.is_some_and(|past| past.is_noted);
         if let Some(strayed) = beyond(limit, before.sequence).filter(|_| !is_noted) {
             return Ok(Pushed::Strayed(strayed));
@@ -45,6 +61,35 @@ impl Twin {
                 ..strayed
             })
         }))
+    }
+
+    async fn compare_with_master(
+        &self,
+        node: &Access,
+        id: &NodeId,
+        topology: &Topology,
+        from: u64,
+    ) -> Option<Comparison> {
+        let member = |id: &NodeId| topology.members.iter().find(|member| member.id == *id);
+        let master = node.to(&member(member(id)?.master.as_ref()?)?.addr);
+        timeout(COMPARE, self.compare(&master, node, from))
+            .await
+            .ok()?
+            .ok()?
+    }
+
+    pub(super) async fn give_slots_away(&self, node: &Access) -> Result<(), NodeError> {
+        let (Some(id), Some(mut topology)) =
+            (self.probe(node).await?.id, self.topology(node).await?)
+        else {
+            return Ok(());
+        };
+        let mut members = topology.members.iter();
+        let Some(heir) = members.find(|it| it.master.as_ref() == Some(&id)).cloned() else {
+            return Ok(());
+        };
+        topology.hand_over(&id, &heir.id);
+        self.force_nodes(node, &id, &topology, false).await
     }
 
     pub(super) async fn follow_nobody(&self, node: &Access) -> Result<(), NodeError> {
@@ -134,7 +179,9 @@ impl Twin {
                     if let Some(simulation) = &self.simulation {
                         let (role, sequence) = (node.role(), node.data.sequence());
                         let held = ["", ", held"][usize::from(node.is_held)];
-                        (simulation.log)(format!("{addr} applies version {version}: {role:?}{held} at {sequence}"));
+                        (simulation.log)(format!(
+                            "{addr} applies version {version}: {role:?}{held} at {sequence}"
+                        ));
                     }
                 }
                 match lost {
@@ -157,24 +204,4 @@ fn id_at<'a>(probe: &'a Probe, topology: &Topology) -> Result<&'a NodeId, NodeEr
     let is_told = probe.standing == Standing::At(topology.version);
     let id = probe.id.as_ref().filter(|_| is_told);
     id.ok_or_else(|| NodeError::Refused("it has another topology".into()))
-}
-
-/// Up to which sequence number the data of a future replica can belong to its shard; none if there is no limit.
-fn limit(past: &Past, probe: &Probe) -> Option<u64> {
-    match probe.standing {
-        _ if past.shared_up_to.is_some() && probe.role == Role::Master => past.shared_up_to,
-        Standing::At(version) if !past.was_misled => past.forks.shared_since(version.max(1)),
-        Standing::At(_) if probe.role == Role::Master => Some(0),
-        _ => past.forks.shared_since(past.synced_at),
-    }
-}
-
-/// The writes beyond the limit.
-fn beyond(limit: Option<u64>, sequence: u64) -> Option<Strayed> {
-    let writes = sequence.checked_sub(limit?).filter(|more| *more > 0)?;
-    Some(Strayed {
-        writes,
-        sequence,
-        is_told: false,
-    })
 }

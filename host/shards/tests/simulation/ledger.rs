@@ -1,9 +1,13 @@
 //! The oracle: every acknowledged write, whichever node has acknowledged it, and what has become of it.
 //!
-//! A write that is missing at the end passes in two cases:
+//! A write that is missing at the end passes in three cases:
 //! * A later `writes-lost` event of its shard counts it. An event for n writes covers n of them.
-//! * A fault took it off a disk, and no living node held it then, or the last one died before it was the master. If
-//!   that emptied a master which had had it for long, an event must report the loss all the same.
+//! * A fault took it off a disk, and no living node held it then, or the last one died before it was the master.
+//! * A fault took it off its master's disk, and nobody could keep the replicas from copying that: no member led, or
+//!   the nodes that had the write had a fault of their own.
+//!
+//! In the last two cases an event must report a loss all the same if a master was emptied that had had the write for
+//! long.
 //!
 //! A master that only dies excuses nothing: every node comes back, and then its writes can be counted. No event
 //! covers a write that a handover or a migration leaves behind, or that a healthy replica had when its master came
@@ -24,6 +28,8 @@ use crate::trace::Trace;
 
 /// After this long, even the next leader knows that a master has got a write.
 const KNOWN: Duration = Duration::from_secs(15);
+/// After this long, the replicas of a restarted master are held, or have copied it.
+const EXPOSED: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
@@ -33,8 +39,10 @@ enum Fate {
     Dropped,
     /// The same, and nothing has kept the leader from saving it. It must come back.
     Protected,
-    /// Faults have left no living node with it. It may need an event from this time on.
-    Destroyed(Option<Instant>),
+    /// The same, and further faults have kept the leader from saving it.
+    Unwatched,
+    /// Faults have left no living node with it.
+    Destroyed,
 }
 
 struct Write {
@@ -45,6 +53,16 @@ struct Write {
     shard: u64,
     since: Instant,
     fate: Fate,
+    /// When a fault last took it from its master, and whether the leader must notice that.
+    dropped: Option<(Instant, bool)>,
+}
+
+/// The nodes from which the leader can get back what a master loses.
+pub(crate) struct Witnesses {
+    /// Those that it can reach and hold.
+    pub(crate) reachable: Vec<NodeAddr>,
+    /// Those among them that it has known as healthy replicas for a while.
+    pub(crate) settled: Vec<NodeAddr>,
 }
 
 /// A `writes-lost` event, and how many more writes it covers.
@@ -88,6 +106,7 @@ impl Ledger {
             shard: self.shards[&by],
             since: Instant::now(),
             fate: Fate::Owed,
+            dropped: None,
             key,
             by,
         });
@@ -144,14 +163,13 @@ impl Ledger {
         }
     }
 
-    /// Cuts the last `entries` off the log of a node. `witnesses` are the replicas from which the leader must get back
-    /// what it loses.
+    /// Cuts the last `entries` off the log of a node.
     pub(crate) fn cut_log(
         &mut self,
         cluster: &Cluster,
         node: &NodeAddr,
         entries: usize,
-        witnesses: &[NodeAddr],
+        witnesses: &Witnesses,
     ) {
         let twin = &self.twin;
         twin.kill(node);
@@ -164,28 +182,33 @@ impl Ledger {
                 continue;
             }
             let is_known = master == node && entries == usize::MAX && write.since.elapsed() > KNOWN;
-            write.fate = if witnesses.iter().any(|it| write.is_at(twin, it)) {
+            write.dropped = Some((Instant::now(), is_known));
+            let is_at = |nodes: &[NodeAddr]| nodes.iter().any(|it| write.is_at(twin, it));
+            write.fate = if is_at(&witnesses.settled) {
                 Fate::Protected
-            } else if write.is_held(twin, cluster) {
+            } else if is_at(&witnesses.reachable) {
                 Fate::Dropped
+            } else if write.is_held(twin, cluster) {
+                Fate::Unwatched
             } else {
-                Fate::Destroyed(is_known.then(Instant::now))
+                Fate::Destroyed
             };
         }
     }
 
-    /// A further fault has hit a shard, or the leader: writes that are still waiting to come back may not.
-    pub(crate) fn disturbed(&mut self, cluster: &Cluster, shard: Option<u64>) {
+    /// A fault or a request has hit a shard, or the leader has died: writes that are still waiting to come back may not.
+    pub(crate) fn disturbed(&mut self, cluster: &Cluster, shard: Option<u64>, is_fault: bool) {
         let twin = &self.twin;
         for write in &mut self.writes {
-            let is_waiting = matches!(write.fate, Fate::Dropped | Fate::Protected);
+            let is_waiting = !matches!(write.fate, Fate::Owed | Fate::Destroyed);
             if !is_waiting || shard.is_some_and(|shard| shard != write.shard) {
                 continue;
             }
             if write.is_at(twin, write.master(cluster)) {
                 write.fate = Fate::Owed;
-            } else if write.is_held(twin, cluster) {
-                write.fate = Fate::Dropped;
+            } else if write.fate != Fate::Unwatched && write.is_held(twin, cluster) {
+                let is_exposed = write.dropped.is_some_and(|(at, _)| at.elapsed() < EXPOSED);
+                write.fate = [Fate::Dropped, Fate::Unwatched][usize::from(is_fault && is_exposed)];
             }
         }
     }
@@ -195,7 +218,7 @@ impl Ledger {
         let twin = &self.twin;
         for write in self.writes.iter_mut().filter(|it| it.fate == Fate::Dropped) {
             if write.is_at(twin, node) && !write.is_held(twin, cluster) {
-                write.fate = Fate::Destroyed(None);
+                write.fate = Fate::Destroyed;
             }
         }
     }
@@ -209,7 +232,8 @@ impl Ledger {
     /// Reads every write as a client does, and accounts for those that are missing.
     pub(crate) fn audit(&mut self, cluster: &Cluster) -> Coverage {
         let (mut coverage, mut unprotected, mut uncounted) = (Coverage::new(), vec![], vec![]);
-        for write in &self.writes {
+        // The latest first: the fewest events can count it.
+        for write in self.writes.iter().rev() {
             let found = self.twin.get(master(cluster, 0), &write.key);
             let mut reports = self.reports.iter_mut().filter(|it| it.shard == write.shard);
             let outcome = match write.fate {
@@ -218,9 +242,13 @@ impl Ledger {
                     unprotected.push(write);
                     continue;
                 }
-                Fate::Destroyed(since) => since
-                    .is_none_or(|since| reports.any(|it| it.at >= since))
-                    .then_some("destroyed by faults"),
+                Fate::Destroyed | Fate::Unwatched => write
+                    .dropped
+                    .is_none_or(|(at, is_known)| !is_known || reports.any(|it| it.at >= at))
+                    .then_some(match write.fate {
+                        Fate::Destroyed => "destroyed by faults",
+                        _ => "lost unwatched",
+                    }),
                 Fate::Owed | Fate::Dropped => reports
                     .find(|it| it.at >= write.since && it.left > 0)
                     .map(|report| report.left -= 1)
@@ -250,11 +278,11 @@ impl Ledger {
         };
         match writes.first().zip(writes.last()) {
             None => Ok(()),
-            Some((first, last)) => Err(format!(
-                "{what} {} writes, from {} to {}",
+            Some((one, other)) => Err(format!(
+                "{what} {} writes, such as {} and {}",
                 writes.len(),
-                describe(first),
-                describe(last)
+                describe(one),
+                describe(other)
             )),
         }
     }

@@ -36,8 +36,8 @@ pub(crate) struct Stage {
 impl Stage {
     pub(crate) fn new(seed: u64, password: &'static str) -> Self {
         let trace = Arc::new(Trace::new());
-let log = trace.clone();
-let twin = Twin::seeded(seed, move |line| log.note(line));
+        let log = trace.clone();
+        let twin = Twin::seeded(seed, move |line| log.note(line));
         let history = Arc::new(History::new(&twin, &trace));
         let group = MemoryGroup::new(!seed, history.clone(), twin.clone(), password);
         let shards = Shards::in_group(

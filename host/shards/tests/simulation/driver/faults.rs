@@ -9,6 +9,7 @@ use rand::Rng;
 use tokio::time::{Instant, sleep};
 
 use super::Driver;
+use crate::ledger::Witnesses;
 use crate::stage::{addrs, master};
 
 /// After this long without a disturbance, the leader has seen a shard as it is.
@@ -55,7 +56,7 @@ impl Driver {
                 let lost = [Lost::Request, Lost::Answer][self.below(2)];
                 let count = 1 + self.below(3);
                 self.note(format!("{node} loses {count} pushes ({lost:?})"));
-                self.disturb(id);
+                self.disturb(id, true);
                 self.unreliable.push(node.clone());
                 twin.lose_pushes(&node, lost, count);
             }
@@ -98,7 +99,7 @@ impl Driver {
         let topology = [" and its topology", ""][usize::from(keeps_topology)];
         self.note(format!("{node} restarts without {what}{topology}"));
         let (id, witnesses) = (cluster.shards[shard].id, self.witnesses(cluster, shard));
-        self.disturb(id);
+        self.disturb(id, true);
         if cut > 0 {
             let ledger = &mut stage.history.ledger();
             ledger.cut_log(cluster, node, cut, &witnesses);
@@ -113,22 +114,27 @@ impl Driver {
         self.end_fault(node, Fault::Killed);
     }
 
-    /// The replicas of a shard that the leader has every chance to protect.
-    fn witnesses(&self, cluster: &Cluster, shard: usize) -> Vec<NodeAddr> {
-        let is_settled = |what| {
+    fn witnesses(&self, cluster: &Cluster, shard: usize) -> Witnesses {
+        let is_older = |what, time| {
             self.disturbed
                 .get(&what)
-                .is_none_or(|at| at.elapsed() > SETTLED)
+                .is_none_or(|at| at.elapsed() > time)
         };
         let nodes = &cluster.shards[shard].nodes;
-        let is_calm = is_settled(None)
-            && is_settled(Some(cluster.shards[shard].id))
-            && !nodes.iter().any(|node| self.is_faulty(&node.addr));
-        let fit = nodes.iter().filter(|node| {
-            let is_sound = !node.needs_resync && !self.unreliable.contains(&node.addr);
-            is_calm && is_sound && self.stage.twin.is_linked(&node.addr)
+        let has_leader = is_older(None, Duration::ZERO);
+        let reachable = nodes.iter().filter(|node| {
+            has_leader && !self.is_faulty(&node.addr) && !self.unreliable.contains(&node.addr)
         });
-        fit.map(|node| node.addr.clone()).collect()
+        let is_calm = is_older(None, SETTLED)
+            && is_older(Some(cluster.shards[shard].id), SETTLED)
+            && !nodes.iter().any(|node| self.is_faulty(&node.addr));
+        let settled = reachable
+            .clone()
+            .filter(|node| is_calm && !node.needs_resync && self.stage.twin.is_linked(&node.addr));
+        Witnesses {
+            settled: settled.map(|node| node.addr.clone()).collect(),
+            reachable: reachable.map(|node| node.addr.clone()).collect(),
+        }
     }
 
     pub(super) fn kill_leader(&mut self) {
@@ -137,23 +143,25 @@ impl Driver {
             "the leader dies; the next one leads after {election:?}"
         ));
         let history = &self.stage.history;
-        history.ledger().disturbed(&history.cluster(), None);
+        history.ledger().disturbed(&history.cluster(), None, true);
         self.disturbed.insert(None, Instant::now() + election);
         let reasons = &mut *history.reasons.lock();
         reasons.orphaned.extend(reasons.asked.drain(..));
         self.stage.elect(election);
     }
 
-    /// Something is about to happen to the shard with this id.
-    pub(super) fn disturb(&mut self, shard: u64) {
+    /// A fault or a request is about to happen to the shard with this id.
+    pub(super) fn disturb(&mut self, shard: u64, is_fault: bool) {
         let history = &self.stage.history;
-        history.ledger().disturbed(&history.cluster(), Some(shard));
+        history
+            .ledger()
+            .disturbed(&history.cluster(), Some(shard), is_fault);
         self.disturbed.insert(Some(shard), Instant::now());
     }
 
     fn inflict(&mut self, shard: u64, node: &NodeAddr, fault: Fault) {
         self.note(format!("{node}: {fault:?}"));
-        self.disturb(shard);
+        self.disturb(shard, true);
         self.begin_fault(node, fault);
         self.faults.push((node.clone(), fault));
     }

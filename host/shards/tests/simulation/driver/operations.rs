@@ -54,7 +54,7 @@ impl Driver {
         let nodes = addrs(cluster, shard);
         Some(match self.below(13) {
             0..3 if self.kind == EngineKind::Kvrocks => {
-                self.disturb(cluster.shards[shard].id);
+                self.disturb(cluster.shards[shard].id, false);
                 Operation::FailOver { shard, force }
             }
             3..7 if count > 1 => {
@@ -69,7 +69,7 @@ impl Driver {
             8 => {
                 let node = nodes[self.below(nodes.len())].clone();
                 self.is_dispensable(cluster, &node).then_some(())?;
-                self.disturb(cluster.shards[shard].id);
+                self.disturb(cluster.shards[shard].id, false);
                 Operation::DeleteNode(shard, node)
             }
             9 if cluster.shards[shard].slots.is_empty() => {
