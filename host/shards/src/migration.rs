@@ -102,6 +102,19 @@ pub struct Job {
     /// Whether it starts although no replica of the target follows its master.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
+    /// The target as it was when the last attempt began, until it is known how that attempt ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub(crate) receiver: Option<Receiver>,
+}
+
+/// The process to which a migration sends its keys. No other one knows whether they have all arrived.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Receiver {
+    pub(crate) id: NodeId,
+    pub(crate) process: Option<String>,
+    /// Its sequence number before the first key.
+    pub(crate) sequence: u64,
 }
 
 impl Job {
@@ -189,7 +202,10 @@ impl JobView {
             elapsed_ms: ms,
             rate_slots_per_s: rate,
             expected_end_ms: left.map(|ms| now_ms.saturating_add(ms as u64)),
-            job,
+            job: Job {
+                receiver: None,
+                ..job
+            },
         }
     }
 }
@@ -275,6 +291,7 @@ impl Migrations {
             source: None,
             was_there: false,
             force: false,
+            receiver: None,
         }
     }
 

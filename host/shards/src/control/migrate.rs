@@ -2,6 +2,7 @@
 
 mod copies;
 mod next;
+mod restarts;
 mod source;
 mod write_forbidden;
 
@@ -100,13 +101,16 @@ impl<'a> Migrator<'a> {
         let open = jobs.filter(|state| !state.is_over()).count();
         worker.progress(under_way, open);
         let revision = self.store.revision(place).await?;
-        if open == 0 && *self.restored_at.lock() == revision {
+        let has_doubts = queue.document.jobs.iter().any(|job| job.receiver.is_some());
+        if open == 0 && !has_doubts && *self.restored_at.lock() == revision {
             return Ok(false);
         }
         let Some(cluster) = self.store.here(place).await? else {
             return Ok(false);
         };
-        if self.restore_persistence(&cluster, &queue.document).await? {
+        if self.restore_persistence(&cluster, &queue.document).await?
+            || self.settle_attempts(&cluster.document, &queue).await?
+        {
             return Ok(true);
         }
         let due = queue.document.due(&cluster.document, now_ms);
@@ -116,9 +120,11 @@ impl<'a> Migrator<'a> {
         let next = self.next(&cluster.document, &job).await;
         let (next, copies) = self.count_copies(&cluster.document, &job, next).await;
         let forgotten = self.was_forgotten(&cluster.document, &job, &next).await;
+        let is_known = self.has_known_end(&cluster.document, &job, &next).await;
         let Some(entry) = queue.document.get_mut(job.id) else {
             return Ok(false);
         };
+        entry.receiver.take_if(|_| is_known);
         let mut outcome = apply(next, entry, &cluster.document, now_ms);
         outcome.events.extend(forgotten);
         if let Some(after) = &mut outcome.cluster {
@@ -166,6 +172,7 @@ fn apply(next: Next, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Outcome
             source,
             was_there,
             persists,
+            receiver,
         } => {
             let mut started = cluster.clone();
             started.change_node(&source, |node| node.is_volatile |= persists);
@@ -176,6 +183,7 @@ fn apply(next: Next, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Outcome
                 entry.reason.take().filter(|_| entry.attempts > 0),
             );
             (entry.source, entry.was_there) = (Some(source), was_there);
+            entry.receiver = receiver;
             entry.enter(JobState::Starting);
             let text = format!("slots {} are moving", entry.slots);
             tell(EventKind::MigrationStarted, text);

@@ -48,8 +48,8 @@ impl Migrator<'_> {
         job: &Job,
         next: Next,
     ) -> (Next, Vec<(NodeId, bool)>) {
-        let shard = match &next {
-            Next::Move { to, .. } if !job.slot_only => &cluster.shards[*to],
+        let (to, shard) = match &next {
+            Next::Move { to, .. } if !job.slot_only => (*to, &cluster.shards[*to]),
             _ => return (next, vec![]),
         };
         let (Some(master), replicas) = (shard.master(), replicas(shard)) else {
@@ -71,6 +71,9 @@ impl Migrator<'_> {
         }
         if replicas.is_empty() {
             return (next, vec![]);
+        }
+        if source_has_keys && let Some(reason) = self.unchecked(cluster, to).await {
+            return (Next::Wait(reason), vec![]);
         }
         let goal = match self.nodes.probe(cluster, master).await {
             Ok(probe) => probe.sequence,

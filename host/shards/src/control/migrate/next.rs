@@ -6,7 +6,7 @@ use portolan_engine::{
 };
 
 use super::Migrator;
-use crate::migration::{Job, JobState};
+use crate::migration::{Job, JobState, Receiver};
 use crate::model::{Cluster, Shard};
 
 /// The next step of a job.
@@ -25,6 +25,8 @@ pub(super) enum Next {
         was_there: bool,
         /// Whether the source persists its topology, which it must not meanwhile.
         persists: bool,
+        /// The target; none in a group that cannot store that yet.
+        receiver: Option<Receiver>,
     },
     /// Enter this state.
     State(JobState),
@@ -137,6 +139,16 @@ impl Migrator<'_> {
         {
             return Next::Wait(format!("shard {index} is changing its master"));
         }
+        if job.receiver.is_some() {
+            return Next::Postpone(format!(
+                "shard {to} has not said what has become of the last attempt"
+            ));
+        }
+        for index in [from, to] {
+            if let Some(reason) = self.unchecked(cluster, *index).await {
+                return Next::Postpone(reason);
+            }
+        }
         if let Some(reason) = self.lacks_replica(cluster, job, *to).await {
             return Next::Postpone(reason);
         }
@@ -149,6 +161,7 @@ impl Migrator<'_> {
                 source: transfer.source_id.clone(),
                 was_there: was_there || was_sent,
                 persists: persists && self.store.is_upgraded(),
+                receiver: self.receiver(cluster, *to).await,
             },
             Err(error) => Next::Wait(format!("{} {error}", transfer.source.addr)),
         }
@@ -161,6 +174,9 @@ impl Migrator<'_> {
             Ok(Arrived::Now(next)) => return next,
             Ok(Arrived::Not { .. }) => {}
             Err(reason) => return Next::Retry(reason),
+        }
+        if let Some(reason) = self.unchecked(cluster, ends.from).await {
+            return Next::Wait(reason);
         }
         let source = &ends.transfer.source.addr;
         let is_volatile = cluster.shards[ends.from]

@@ -1,0 +1,119 @@
+//! What a migration does about masters that were restarted or replaced.
+//!
+//! A master that is back may have less than its replicas, so no slots leave it or reach it until the rounds have
+//! checked it. And if both ends of a Kvrocks migration forget an attempt, its target may have served the slots for a
+//! moment. The source keeps them, and the next attempt replaces their keys at the target, so an event counts that.
+
+use std::collections::BTreeMap;
+
+use portolan_consensus::documents::{Document, Stored, encode};
+use portolan_consensus::{Consistency, Space, Txn};
+use portolan_engine::{MigrationState, NodeId};
+use serde::{Deserialize, Serialize};
+
+use super::Migrator;
+use super::next::Next;
+use crate::error::ShardsError;
+use crate::events::writes_lost;
+use crate::keys;
+use crate::migration::{Job, Migrations, Receiver};
+use crate::model::Cluster;
+
+/// The part of the stored readings that names the process of each master whose data was checked.
+#[derive(Serialize, Deserialize)]
+struct Checked {
+    #[serde(default)]
+    processes: BTreeMap<NodeId, String>,
+}
+
+impl Document for Checked {}
+
+impl Migrator<'_> {
+    /// The reason to wait if a shard has replicas, and a master that was restarted and is not checked yet.
+    pub(super) async fn unchecked(&self, cluster: &Cluster, index: usize) -> Option<String> {
+        let shard = &cluster.shards[index];
+        let master = shard.master().filter(|_| shard.nodes.len() > 1)?;
+        let process = self.nodes.probe(cluster, master).await.ok()?.process?;
+        let key = keys::sequences(&self.place.0, &self.place.1);
+        let checked: Stored<Checked> = self.store.load(&key, Consistency::Stale).await.ok()??;
+        (*checked.document.processes.get(&master.id)? != process).then(|| {
+            format!(
+                "{} was restarted, and its data is being checked",
+                master.addr
+            )
+        })
+    }
+
+    /// The master of a shard as it is now; none if it does not answer, or nothing depends on that.
+    pub(super) async fn receiver(&self, cluster: &Cluster, index: usize) -> Option<Receiver> {
+        let is_needed = !cluster.engine.hands_over() && self.store.is_upgraded();
+        let master = cluster.shards[index].master().filter(|_| is_needed)?;
+        let probe = self.nodes.probe(cluster, master).await.ok()?;
+        Some(Receiver {
+            id: master.id.clone(),
+            process: probe.process,
+            sequence: probe.sequence,
+        })
+    }
+
+    /// Whether this step ends an attempt that has succeeded, or of which its source says that it has failed.
+    pub(super) async fn has_known_end(&self, cluster: &Cluster, job: &Job, next: &Next) -> bool {
+        let has_failed = async {
+            let (from, to) = job.ends(cluster).filter(|_| job.state.is_under_way())?;
+            let (source, target) = (cluster.shards[from].master()?, cluster.shards[to].master()?);
+            let transfer = self.nodes.transfer(job, job.slots, source, target).ok()?;
+            let last = self.nodes.engines.of(cluster.engine).carry_on(&transfer);
+            let last = self.nodes.in_time(cluster, last).await.ok()??;
+            let is_ours = job.source.as_ref() == Some(&source.id) && last.slots == job.slots;
+            Some(is_ours && last.state == MigrationState::Failed)
+        };
+        match next {
+            _ if job.receiver.is_none() => false,
+            Next::Move { .. } => true,
+            Next::Retry(_) | Next::GiveUp(_) => has_failed.await == Some(true),
+            _ => false,
+        }
+    }
+
+    /// Asks the targets of attempts that their source has forgotten, and counts what one that has forgotten them too
+    /// may have acknowledged. Returns whether the queue has changed.
+    pub(super) async fn settle_attempts(
+        &self,
+        cluster: &Cluster,
+        stored: &Stored<Migrations>,
+    ) -> Result<bool, ShardsError> {
+        let (mut queue, mut events) = (stored.document.clone(), vec![]);
+        for job in queue
+            .jobs
+            .iter_mut()
+            .filter(|job| !job.state.is_under_way())
+        {
+            let (Some(was), Some(to)) = (&job.receiver, cluster.index_of(job.target)) else {
+                job.receiver = None;
+                continue;
+            };
+            let Some(is) = self.receiver(cluster, to).await else {
+                continue;
+            };
+            let writes = is.sequence.saturating_sub(was.sequence);
+            if (&is.id, &is.process) != (&was.id, &was.process) && writes > 0 {
+                let cause = format!(
+                    "both ends of migration {} were restarted or replaced; if the slots {} had just arrived, what \
+                     it accepted for them is gone, and otherwise nothing",
+                    job.id, job.slots
+                );
+                events.push(writes_lost(to, &format!("up to {writes} writes"), &cause));
+            }
+            job.receiver = None;
+        }
+        if queue == stored.document {
+            return Ok(false);
+        }
+        let key = keys::migrations(&self.place.0, &self.place.1);
+        let txn = Txn::new()
+            .guard(Space::Shards, key.as_str(), stored.modified)
+            .put(Space::Shards, key, encode(&queue));
+        self.store.commit_with(self.place, txn, &events).await?;
+        Ok(true)
+    }
+}
