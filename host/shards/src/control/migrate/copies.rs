@@ -69,11 +69,11 @@ impl Migrator<'_> {
             );
             return (Next::Wait(reason), vec![]);
         }
-        if replicas.is_empty() {
-            return (next, vec![]);
-        }
         if source_has_keys && let Some(reason) = self.unchecked(cluster, to).await {
             return (Next::Wait(reason), vec![]);
+        }
+        if replicas.is_empty() {
+            return (next, vec![]);
         }
         let goal = match self.nodes.probe(cluster, master).await {
             Ok(probe) => probe.sequence,

@@ -29,10 +29,9 @@ struct Checked {
 impl Document for Checked {}
 
 impl Migrator<'_> {
-    /// The reason to wait if a shard has replicas, and a master that was restarted and is not checked yet.
+    /// The reason to wait if the master of a shard was restarted and is not checked yet.
     pub(super) async fn unchecked(&self, cluster: &Cluster, index: usize) -> Option<String> {
-        let shard = &cluster.shards[index];
-        let master = shard.master().filter(|_| shard.nodes.len() > 1)?;
+        let master = cluster.shards[index].master()?;
         let process = self.nodes.probe(cluster, master).await.ok()?.process?;
         let key = keys::sequences(&self.place.0, &self.place.1);
         let checked: Stored<Checked> = self.store.load(&key, Consistency::Stale).await.ok()??;
@@ -42,6 +41,14 @@ impl Migrator<'_> {
                 master.addr
             )
         })
+    }
+
+    /// The same where a replica may have what the master has lost.
+    pub(super) async fn may_be_replaced(&self, cluster: &Cluster, index: usize) -> Option<String> {
+        match cluster.shards[index].nodes.len() {
+            1 => None,
+            _ => self.unchecked(cluster, index).await,
+        }
     }
 
     /// The master of a shard as it is now; none if it does not answer, or nothing depends on that.
