@@ -134,7 +134,11 @@ impl Redis {
         let alone = view.entries.len() == 1;
         if alone && view.me().epoch == 0 {
             // Distinct epochs from the start save the masters from resolving collisions.
-            let place = topology.members.iter().position(|m| m.id == view.me().id);
+            // Replicas get the lower ones: Valkey ignores a replica whose master has a lower epoch than it once had.
+            let of = |role| topology.members.iter().filter(move |m| m.role == role);
+            let place = of(Role::Slave)
+                .chain(of(Role::Master))
+                .position(|m| m.id == view.me().id);
             let epoch = (place.unwrap_or(0) + 1).to_string();
             let words = ["CLUSTER", "SET-CONFIG-EPOCH", &epoch];
             if let Err(error @ NodeError::Unreachable(_)) = self.tell(node, &words).await {

@@ -61,7 +61,7 @@ async fn the_higher_version_wins(rig: &mut Rig<'_>) -> Checked {
     rig.settle("the new topology again").await
 }
 
-/// A planned failover: the master's writes are paused, and none is lost.
+/// A planned failover: the master's writes are paused or fenced, and none is lost.
 pub async fn a_planned_failover_keeps_the_data(stage: &dyn Stage) -> Checked {
     const STEP: &str = "a planned failover";
     let mut rig = Rig::new(stage, 3, 2).await?;
@@ -69,12 +69,21 @@ pub async fn a_planned_failover_keeps_the_data(stage: &dyn Stage) -> Checked {
     let pairs = rig.fill(STEP, 0, &slots, KEYS).await?;
     let engine = stage.engine();
     let paused = engine.pause(rig.access(0), Duration::from_secs(5)).await;
-    paused.map_err(|error| broken(STEP, format!("pausing: {error}")))?;
+    let can_pause = !matches!(paused, Err(NodeError::TooOld(_)));
+    if can_pause {
+        paused.map_err(|error| broken(STEP, format!("pausing: {error}")))?;
+    } else {
+        let fenced = engine.fence(rig.access(0)).await;
+        fenced.map_err(|error| broken(STEP, format!("fencing: {error}")))?;
+        rig.refuses(STEP, 0, &pairs[0].0).await?;
+    }
     rig.caught_up(STEP, 0, 1).await?;
     rig.promote(0, 1);
     let pushed = rig.push().await;
-    let resumed = engine.resume(rig.access(0)).await;
-    resumed.map_err(|error| broken(STEP, format!("resuming: {error}")))?;
+    if can_pause {
+        let resumed = engine.resume(rig.access(0)).await;
+        resumed.map_err(|error| broken(STEP, format!("resuming: {error}")))?;
+    }
     rig.settle(STEP).await.map_err(|error| {
         broken(
             STEP,

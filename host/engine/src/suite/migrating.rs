@@ -148,7 +148,7 @@ async fn start(rig: &Rig<'_>, transfer: &Transfer) -> Checked {
 /// and the rest is requested again. The topology is not pushed.
 async fn carry_through(rig: &mut Rig<'_>, slots: SlotRange) -> Checked {
     const STEP: &str = "carrying a migration on";
-    let deadline = Instant::now() + PATIENCE;
+    let mut deadline = Instant::now() + PATIENCE;
     let mut rest = SlotSet::from(slots);
     while let Some(part) = rest.ranges().first().copied() {
         if Instant::now() > deadline {
@@ -169,6 +169,7 @@ async fn carry_through(rig: &mut Rig<'_>, slots: SlotRange) -> Checked {
         if moved.is_empty() {
             sleep(LOOK_AGAIN).await;
         } else {
+            deadline = Instant::now() + PATIENCE;
             rest = rest.without(&moved);
             rig.move_slots(&moved, SOURCE, TARGET);
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use portolan_consensus::Worker;
 use portolan_consensus::documents::{LostRace, Stored};
+use portolan_engine::NodeId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -30,8 +31,8 @@ const LEAST_PAUSE: Duration = Duration::from_millis(1);
 /// While a shard changes its master, or its master has just ended, rounds follow one another this quickly, for so long.
 const QUICKLY: Duration = Duration::from_millis(100);
 const HURRY: Duration = Duration::from_secs(3);
-/// A long pause between two rounds is interrupted this often, because it may have been shortened.
-const LOOK_AT_SETTINGS: Duration = Duration::from_secs(1);
+/// How often the stored cluster is looked at between two rounds.
+const LOOK_AT_STORE: Duration = Duration::from_millis(300);
 /// After this many rounds, the full topology of nodes at the right version is compared too.
 const COMPARE_EVERY: u64 = 10;
 
@@ -50,6 +51,8 @@ pub(super) struct Rounds<'a> {
     count: u64,
     /// The cluster as it was last read or written.
     known: Option<Stored<Cluster>>,
+    /// The masters that the last round has probed.
+    masters: Vec<NodeId>,
 }
 
 impl<'a> Rounds<'a> {
@@ -67,6 +70,7 @@ impl<'a> Rounds<'a> {
             hurry_until: Instant::now(),
             count: 0,
             known: None,
+            masters: vec![],
             store,
             nodes,
             place,
@@ -96,25 +100,26 @@ impl<'a> Rounds<'a> {
             }
             // The wait for a node that hangs is a part of the interval.
             let due = (began + self.pause(&options)).max(Instant::now() + LEAST_PAUSE);
-            term.run_until_cancelled(self.wait(due)).await;
+            term.run_until_cancelled(self.wait(due, &options)).await;
         }
     }
 
-    /// Returns when the next round is `due`, or a master has ended, or the cluster has other settings.
-    async fn wait(&mut self, due: Instant) {
+    /// Returns when the next round is `due`, or a master has ended. A request that has changed the `options` of the
+    /// last round, or a master, starts one too: a new master needs its sentry.
+    async fn wait(&mut self, due: Instant, options: &ShardsOptions) {
         loop {
-            let until = due.min(Instant::now() + LOOK_AT_SETTINGS);
+            let until = due.min(Instant::now() + LOOK_AT_STORE);
             if timeout_at(until, self.alarm.notified()).await.is_ok() {
                 return self.hurry();
             }
-            let settings = |it: Option<&Stored<Cluster>>| it.map(|it| it.document.settings.clone());
-            let before = settings(self.known.as_ref());
-            if until == due
-                || self
-                    .current()
-                    .await
-                    .is_ok_and(|now| settings(now.as_ref()) != before)
-            {
+            if until == due || self.refresh().await.is_err() {
+                return;
+            }
+            let Some(Stored { document, .. }) = &self.known else {
+                return;
+            };
+            let has_other_options = self.nodes.options.with(&document.settings) != *options;
+            if has_other_options || !masters(document).eq(&self.masters) {
                 return;
             }
         }
@@ -142,13 +147,17 @@ impl<'a> Rounds<'a> {
         }
     }
 
-    /// The stored cluster. It is decoded only when it has changed.
-    async fn current(&mut self) -> Result<Option<Stored<Cluster>>, ShardsError> {
+    /// Reads the cluster again. It is decoded only when it has changed.
+    async fn refresh(&mut self) -> Result<(), ShardsError> {
         let known = self.known.as_ref().map(|known| known.modified);
         if self.store.revision(self.place).await? != known {
             self.known = self.store.here(self.place).await?;
         }
-        Ok(self.known.clone())
+        Ok(())
+    }
+
+    async fn current(&mut self) -> Result<Option<Stored<Cluster>>, ShardsError> {
+        self.refresh().await.map(|()| self.known.clone())
     }
 
     /// What cannot be stored does not keep the rest from being done; the first error is returned.
@@ -159,6 +168,7 @@ impl<'a> Rounds<'a> {
         began: Instant,
     ) -> Result<(), ShardsError> {
         self.count += 1;
+        self.masters = masters(&probed.document).cloned().collect();
         let Some((mut stored, observation)) = self.observe(&probed, options, began).await? else {
             return Ok(());
         };
@@ -299,4 +309,12 @@ impl<'a> Rounds<'a> {
         };
         Ok(Some((stored, observation)))
     }
+}
+
+fn masters(cluster: &Cluster) -> impl Iterator<Item = &NodeId> {
+    cluster
+        .shards
+        .iter()
+        .filter_map(Shard::master)
+        .map(|master| &master.id)
 }

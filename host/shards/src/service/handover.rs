@@ -22,6 +22,7 @@ impl Failover<'_> {
             ..
         } = self;
         let nodes = &self.shards.nodes;
+        self.keeps_its_keys().await?;
         let can_fence = self.shards.store.is_upgraded();
         let access = nodes.secrets.access(master)?;
         let engine = nodes.engines.of(self.cluster.engine);
@@ -153,6 +154,34 @@ impl Failover<'_> {
             pushed?;
         }
         Ok((ours, theirs))
+    }
+
+    /// A source that has sent slots deletes their keys when it is fenced, and so do its replicas. They may be needed
+    /// until the slots have their new owner, which takes a moment.
+    async fn keeps_its_keys(self) -> Result<(), ShardsError> {
+        let nodes = &self.shards.nodes;
+        for job in self.shards.store.under_way(self.place).await {
+            let ends = job
+                .ends(self.cluster)
+                .filter(|(from, _)| *from == self.index);
+            let Some(target) = ends.and_then(|(_, to)| self.cluster.shards[to].master()) else {
+                continue;
+            };
+            let transfer = nodes.transfer(&job, job.slots, self.master, target)?;
+            if nodes
+                .engines
+                .of(self.cluster.engine)
+                .was_sent(&transfer)
+                .await
+                == Ok(true)
+            {
+                return Err(ShardsError::Conflict(format!(
+                    "{} has just sent the slots {}; nothing was changed: try again when they have their new owner",
+                    self.master.addr, job.slots
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// A fenced master would still complete an import, and take writes to its slots.

@@ -17,8 +17,9 @@ const MOVING: Duration = Duration::from_secs(30);
 /// How long after its last write a master stays because a replica hears it. Its replication runs in a thread of its
 /// own, so a master that hangs for good may be heard for ever.
 const HEARD: Duration = Duration::from_secs(30);
-/// An idle Kvrocks master is heard every two to three seconds, and later on a busy machine.
-const PING_S: u64 = 3;
+/// How long a replica may have heard nothing from a master that lives, in seconds. An idle Kvrocks master pings every
+/// two to three seconds, and later on a busy machine.
+const SILENT_S: u64 = 6;
 
 /// Why a master that is down must not be replaced yet.
 pub(super) fn against_failover(
@@ -42,9 +43,9 @@ pub(super) fn against_failover(
     if cluster.engine.hands_over() && is_moving && silence < MOVING && !evidence.has_ended {
         return Some("slots are moving from or to it, and it may be busy with a large key".into());
     }
-    let (replica, _) = shard.copies().find(|(node, probe)| {
-        hears_master(probe, silence) && health.idle(&node.id).min(silence) < HEARD
-    })?;
+    let (replica, _) = shard
+        .copies()
+        .find(|(node, probe)| hears_master(probe) && health.idle(&node.id).min(silence) < HEARD)?;
     Some(format!(
         "it is busy, or unreachable only from the members: its replica {} still hears it; it is replaced {} s \
          after the last write that arrives there",
@@ -53,15 +54,12 @@ pub(super) fn against_failover(
     ))
 }
 
-/// Whether a replica hears a master that has not answered for `silence`, where nodes do not watch one another.
-fn hears_master(replica: &Probe, silence: Duration) -> bool {
-    let is_recent = |ago_s: u64| {
-        let is_since = ago_s + 2 < silence.as_secs();
-        ago_s <= PING_S || is_since && ago_s <= 2 * PING_S
-    };
-    replica.standing != Standing::Gossip
-        && replica.is_linked
-        && replica.last_contact_s.is_some_and(is_recent)
+/// Whether a replica hears its master, where nodes do not watch one another.
+fn hears_master(replica: &Probe) -> bool {
+    let is_recent = replica
+        .last_contact_s
+        .is_some_and(|ago_s| ago_s <= SILENT_S);
+    replica.standing != Standing::Gossip && replica.is_linked && is_recent
 }
 
 /// Why a shard's master must not be replaced although it does not answer as itself, as the replicas see it in their
