@@ -10,6 +10,7 @@ mod died_together;
 mod handover;
 mod harmless_restart;
 mod joining;
+mod kvctl;
 mod less_data;
 mod migration_source;
 mod migration_target;

@@ -8,8 +8,8 @@ use portolan_tests::{
 };
 use serde_json::json;
 
-use super::scene::{Scene, assert_counts, throughout};
-use crate::stage::{CLUSTER, alone, config_set, kvrocks};
+use super::scene::{Scene, assert_counts, portolan, throughout};
+use crate::stage::{alone, config_set, kvrocks};
 
 const KEYS: usize = 1_000;
 
@@ -135,9 +135,7 @@ async fn a_loss_is_trouble_until_it_is_accepted(damage: Damage) {
     assert_counts(&scene.trouble("writes-lost").await, missing);
     assert_eq!(scene.count_events("writes-lost").await, 1);
 
-    let (shard, accept) = (format!("{CLUSTER}/shards/0"), json!({"accept_loss": true}));
-    let reply = scene.client().send_json("PATCH", &shard, &accept).await;
-    assert_eq!(reply.status, 200, "{}", reply.complaint());
+    portolan(&scene.group, "shard set ns/c 0 --accept-loss").await;
     scene.is_calm().await;
     scene.is_copy(1, 0).await;
     assert_eq!(scene.missing().await, missing);

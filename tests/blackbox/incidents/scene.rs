@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_tests::{
-    ClusterClient, ClusterLoad, Network, Process, RedisOptions, RedisServer, Reply, Setup,
-    eventually,
+    Cluster, ClusterClient, ClusterLoad, Network, Process, RedisOptions, RedisServer, Reply, Setup,
+    binary, eventually,
 };
 use serde_json::{Value, json};
+use tokio::process::Command;
 use tokio::time::sleep;
 
 use crate::stage::{CLUSTER, RealStage, alone, kvrocks};
@@ -255,6 +256,17 @@ impl Scene {
         })
         .await
     }
+}
+
+/// What a command prints on both streams; it must succeed.
+pub(super) async fn portolan(group: &Cluster, line: &str) -> String {
+    let mut command = Command::new(binary());
+    command.env_clear().args(line.split(' '));
+    command.env("PORTOLAN_SERVER", group.members[0].address());
+    let output = command.output().await.unwrap();
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.success(), "{line}: {printed}");
+    printed
 }
 
 /// Repeats the assertions of `check` for this long: what must not happen has no condition to wait for.

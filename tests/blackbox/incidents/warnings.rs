@@ -1,24 +1,10 @@
 //! Settings that invite loss are named wherever an operator meets the cluster.
 
-use portolan_tests::{
-    Cluster, Flavour, RedisOptions, RedisServer, binary, eventually, needs_kvrocks,
-};
+use portolan_tests::{Cluster, Flavour, RedisOptions, RedisServer, eventually, needs_kvrocks};
 use serde_json::{Value, json};
-use tokio::process::Command;
 
-use super::scene::brisk;
+use super::scene::{brisk, portolan};
 use crate::stage::{CLUSTER, kvrocks};
-
-/// What a command prints on both streams; it must succeed.
-async fn portolan(group: &Cluster, line: &str) -> String {
-    let mut command = Command::new(binary());
-    command.env_clear().args(line.split(' '));
-    command.env("PORTOLAN_SERVER", group.members[0].address());
-    let output = command.output().await.unwrap();
-    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(output.status.success(), "{line}: {printed}");
-    printed
-}
 
 /// A cluster is created, deleted and imported. `settings` are those that each step must name.
 async fn warns_of(options: RedisOptions, settings: &[&str]) {
@@ -39,12 +25,21 @@ async fn warns_of(options: RedisOptions, settings: &[&str]) {
     let create = format!("cluster create ns/c --replicas 1 --nodes {}", node.addr());
     names("create", portolan(&group, &create).await);
 
-    let reply = client.send_json("DELETE", CLUSTER, &Value::Null).await;
-    assert_eq!(reply.status, 200, "{}", reply.complaint());
+    let delete = async || {
+        let reply = client.send_json("DELETE", CLUSTER, &Value::Null).await;
+        assert_eq!(reply.status, 200, "{}", reply.complaint());
+    };
+    delete().await;
+    let import = format!("cluster import ns/c --nodes {}", node.addr());
+    names("import", portolan(&group, &import).await);
+    delete().await;
     let (import, seed) = (format!("{CLUSTER}/import"), json!({"nodes": [node.addr()]}));
     let reply = client.post(&import, &seed).await;
     assert_eq!(reply.status, 201, "{}", reply.complaint());
-    names("import", reply.json()["pushed"]["warnings"].to_string());
+    names(
+        "the API's import",
+        reply.json()["pushed"]["warnings"].to_string(),
+    );
 
     let status = eventually("a warning is no trouble", async || {
         let status = client.get("/api/v1/status").await.json();
