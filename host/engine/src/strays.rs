@@ -13,6 +13,11 @@ impl Past {
             Standing::At(version) if !self.was_misled => self.forks.shared_since(version.max(1)),
             // Somebody outside Portolan made it a master, and nobody knows what it has written since.
             Standing::At(_) if probe.role == Role::Master => Some(0),
+            // Its master may have lost writes while it was in no cluster, so their logs are compared in any case.
+            Standing::Outside => self
+                .forks
+                .shared_since(self.synced_at)
+                .or(Some(probe.sequence)),
             _ => self.forks.shared_since(self.synced_at),
         }
     }
@@ -31,7 +36,7 @@ pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<Comparison>) ->
         probe.role == Role::Master && probe.standing != Standing::Outside && probe.sequence < limit;
     match compared {
         Some(Comparison::Contained) if probe.role == Role::Slave => None,
-        Some(Comparison::Contained) => Some(limit.min(probe.sequence)),
+        Some(Comparison::Contained) => Some(probe.sequence),
         Some(Comparison::Diverged {
             shared: Some(shared),
             ..

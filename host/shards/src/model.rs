@@ -33,7 +33,7 @@ pub struct Node {
     /// Whether it has writes that its shard does not have, and may keep them.
     #[serde(default)]
     pub needs_resync: bool,
-    /// Its sequence number when these writes were found.
+    /// Its sequence number when such writes were last found.
     #[serde(default)]
     pub(crate) strayed_at: u64,
     /// Whether it was seen with all data of its master since it last became a replica.
@@ -184,6 +184,11 @@ impl Shard {
     /// The node that accepts writes.
     pub fn master(&self) -> Option<&Node> {
         self.nodes.iter().find(|node| node.role == Role::Master)
+    }
+
+    /// Whether a node was the master before this one, and has no acknowledged write of its own.
+    pub(crate) fn has_handed_over(&self, node: &Node) -> bool {
+        node.has_synced && self.replaced.as_ref() == Some(&node.id)
     }
 }
 

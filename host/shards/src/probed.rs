@@ -63,12 +63,16 @@ impl<'a> ProbedShard<'a> {
         answers.filter(|(_, probe)| probe.role == Role::Slave)
     }
 
+    /// The replicas that follow the shard's master, and are not known to have writes of their own.
+    pub(crate) fn followers(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
+        self.answering()
+            .filter(move |(node, probe)| !node.needs_resync && self.shard.is_followed_by(probe))
+    }
+
     /// The replicas whose data is a part of the shard's history: they follow its master, and were seen with all of
     /// its data.
     pub(crate) fn copies(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
-        self.answering().filter(move |(node, probe)| {
-            node.has_synced && !node.needs_resync && self.shard.is_followed_by(probe)
-        })
+        self.followers().filter(|(node, _)| node.has_synced)
     }
 }
 

@@ -70,7 +70,15 @@ impl Kvrocks {
         // as a master.
         let limit =
             limit.filter(|_| !after.is_linked && (!is_noted || before.role == Role::Master));
-        if let Some(strayed) = beyond(limit, after.sequence) {
+        // A replica may have got the new master's writes through the old one.
+        let is_relayed = async |from| {
+            before.role == Role::Slave
+                && self.compare_with_master(node, id, topology, from).await
+                    == Some(Comparison::Contained)
+        };
+        if let Some(strayed) = beyond(limit, after.sequence)
+            && !is_relayed(after.sequence - strayed.writes).await
+        {
             return Ok(Pushed::Strayed(Strayed {
                 is_told: true,
                 ..strayed

@@ -55,12 +55,21 @@ impl Twin {
         let (pushed, after) = self.set_nodes(node, id, topology, manner).await?;
         let limit =
             limit.filter(|_| !after.is_linked && (!is_noted || before.role == Role::Master));
-        Ok(beyond(limit, after.sequence).map_or(pushed, |strayed| {
-            Pushed::Strayed(Strayed {
+        // A replica may have got the new master's writes through the old one.
+        let is_relayed = async |from| {
+            before.role == Role::Slave
+                && self.compare_with_master(node, id, topology, from).await
+                    == Some(Comparison::Contained)
+        };
+        if let Some(strayed) = beyond(limit, after.sequence)
+            && !is_relayed(after.sequence - strayed.writes).await
+        {
+            return Ok(Pushed::Strayed(Strayed {
                 is_told: true,
                 ..strayed
-            })
-        }))
+            }));
+        }
+        Ok(pushed)
     }
 
     async fn compare_with_master(

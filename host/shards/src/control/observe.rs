@@ -149,10 +149,9 @@ impl Observer<'_> {
     ) -> BTreeMap<NodeId, Comparison> {
         let known = self.health.reading(&master.id).map(|known| known.sequence);
         let mut asked = vec![];
-        // Without an earlier reading, nothing says that it was restarted, unless a replica is ahead of it.
-        let is_ahead = |probe: &Probe| !probe.is_linked && probe.sequence > now.sequence;
-        for (node, probe) in shard.copies() {
-            if known.is_none() && !is_ahead(probe) {
+        for (node, probe) in shard.followers() {
+            // Without an earlier reading, nothing says that it was restarted, unless a replica has lost its link.
+            if known.is_none() && probe.is_linked {
                 continue;
             }
             // A replica that is linked again may be far beyond the point at which the master was restarted.

@@ -275,7 +275,7 @@ impl Cluster {
                 node.shared_up_to = None;
             } else if node.role == Role::Master {
                 node.role = Role::Slave;
-                node.has_synced = false;
+                (node.has_synced, node.strayed_at) = (false, 0);
                 shard.replaced = Some(node.id.clone());
             }
         }

@@ -1,9 +1,7 @@
 //! Pushes the stored topology to nodes. Every push goes through [`Nodes::push`].
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use futures_util::future::join_all;
-use portolan_engine::{NodeAddr, NodeError, NodeId, Pushed, Standing, Strayed, Topology};
+use portolan_engine::{NodeAddr, NodeError, Pushed, Standing, Strayed, Topology};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -140,32 +138,29 @@ impl Nodes {
             pushed => return Ok(pushed),
         };
         let drops_them = self.drops_writes(&desired.cluster, node).await;
-        if !strayed.is_told {
-            let is_first = AtomicBool::new(false);
-            if !drops_them {
-                let marked = self.store.update(place, |cluster| {
-                    is_first.store(mark(cluster, &node.id, strayed), Ordering::Relaxed);
-                    Ok(vec![])
-                });
-                marked.await?;
-            }
-            let pasts = &mut topology.to_mut().pasts;
-            let past = pasts.iter_mut().find(|past| past.id == node.id);
-            past.into_iter().for_each(|past| past.is_noted = true);
-            match push(&topology).await {
-                // As a master, it has taken writes up to the last moment.
-                Ok(Pushed::Strayed(last)) if last.writes > strayed.writes => strayed = last,
-                // A request and the leader may push at the same time: one of them reports it.
-                Ok(Pushed::Unchanged) if drops_them => return Ok(Pushed::Unchanged),
-                Ok(_) if !drops_them && !is_first.into_inner() => return Ok(Pushed::Changed),
-                Ok(_) => {}
-                Err(error) => {
-                    self.note_strayed(place, node, strayed, drops_them).await?;
-                    return Err(error);
-                }
+        if strayed.is_told {
+            self.note_strayed(place, node, strayed, drops_them).await?;
+            return Ok(Pushed::Changed);
+        }
+        // A former master takes writes until it is fenced. One that is ahead may refuse the topology, and go on.
+        if node.version_ahead.is_none() {
+            // Without the fence, what it takes meanwhile is counted afterwards.
+            let _ = engine.fence(&access).await;
+            match push(&topology).await? {
+                Pushed::Strayed(last) => strayed = last,
+                pushed => return Ok(pushed),
             }
         }
         self.note_strayed(place, node, strayed, drops_them).await?;
+        let pasts = &mut topology.to_mut().pasts;
+        let past = pasts.iter_mut().find(|past| past.id == node.id);
+        past.into_iter().for_each(|past| past.is_noted = true);
+        if let Pushed::Strayed(mut last) = push(&topology).await?
+            && last.sequence > strayed.sequence
+        {
+            last.writes = last.sequence - strayed.sequence;
+            self.note_strayed(place, node, last, drops_them).await?;
+        }
         Ok(Pushed::Changed)
     }
 
@@ -183,7 +178,9 @@ impl Nodes {
         drops_them: bool,
     ) -> Result<(), ShardsError> {
         let (addr, writes) = (&node.addr, strayed.writes);
-        if drops_them && writes == 1 {
+        let has_started =
+            strayed.sequence == 1 || node.synced_at == 0 || node.shared_up_to.is_some();
+        if drops_them && writes == 1 && has_started {
             // A node that compares histories writes one entry whenever it starts.
             return Ok(());
         }
@@ -199,13 +196,17 @@ impl Nodes {
             ),
         };
         let noted = self.store.update(place, |cluster| {
-            if !drops_them {
-                mark(cluster, &node.id, strayed);
+            let Some((index, now)) = cluster.nodes().find(|(_, other)| other.id == node.id) else {
+                return Ok(vec![]);
+            };
+            // A request and the leader may push at the same time: one of them reports it.
+            if now.strayed_at == strayed.sequence && (drops_them || now.needs_resync) {
+                return Ok(vec![]);
             }
             let mut events = vec![(EventKind::NeedsResync, text.clone())];
-            let index = cluster.nodes().find(|(_, other)| other.id == node.id);
-            // The writes of a node that never had the shard's data were not the shard's.
-            if let Some((index, _)) = index.filter(|_| node.synced_at > 0) {
+            // The writes of a node that never had the shard's data were not the shard's. A master that has handed
+            // over has acknowledged none since: what it has is the rest of an import.
+            if node.synced_at > 0 && !cluster.shards[index].has_handed_over(now) {
                 let cause = format!("only {addr} has them, and another node is the master");
                 events.push(writes_lost(
                     index,
@@ -213,6 +214,10 @@ impl Nodes {
                     &cause,
                 ));
             }
+            cluster.change_node(&node.id, |node| {
+                node.needs_resync |= !drops_them;
+                node.strayed_at = strayed.sequence;
+            });
             Ok(events)
         });
         noted.await.map(drop)
@@ -284,14 +289,4 @@ impl Nodes {
             }
         }
     }
-}
-
-/// Records that a node keeps writes of its own, and returns whether that is new.
-fn mark(cluster: &mut Cluster, id: &NodeId, strayed: Strayed) -> bool {
-    let mut is_new = false;
-    cluster.change_node(id, |node| {
-        is_new = !node.needs_resync;
-        (node.needs_resync, node.strayed_at) = (true, strayed.sequence);
-    });
-    is_new
 }

@@ -31,6 +31,8 @@ enum Finding {
     Overwritten,
     /// The node does not follow its master while slots arrive there.
     MissesImport,
+    /// The node is a replica that has come back with less data.
+    WentBack,
 }
 
 pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision: &mut Decision) {
@@ -69,11 +71,15 @@ pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision
             .cluster
             .change_node(&node.id, |node| match finding {
                 Finding::CaughtUp => (node.has_synced, node.synced_at) = (true, cluster.version),
+                // What a master takes from now on is the shard's, and is counted if it is replaced.
+                Finding::Fresh if node.role == Role::Master => node.has_synced = false,
                 Finding::Fresh => {
                     (node.has_synced, node.synced_at, node.needs_resync) = (false, 0, false);
                 }
                 Finding::Copied => (node.has_synced, node.needs_resync) = (false, false),
-                Finding::Overwritten | Finding::MissesImport => node.has_synced = false,
+                Finding::Overwritten | Finding::MissesImport | Finding::WentBack => {
+                    node.has_synced = false
+                }
             });
         if finding == Finding::Overwritten {
             let text = format!(
@@ -144,6 +150,11 @@ fn finding(
     if node.needs_resync {
         let is_copy = was_replaced(node, probe) && shard.is_followed_by(probe);
         return is_copy.then_some(Finding::Copied);
+    }
+    // A Redis or Valkey replica that has read an append-only file counts from 0, whatever it has.
+    let is_apart = node.role == Role::Slave && !probe.is_linked && probe.lineage.is_none();
+    if node.has_synced && goes_back && is_apart {
+        return Some(Finding::WentBack);
     }
     if node.has_synced && node.synced_at >= shard.forks.newest() {
         return None;

@@ -13,6 +13,8 @@ use crate::probed::ProbedShard;
 const SAFE_MODE_ABOVE: usize = 10;
 /// How long a replica may take to catch up with a master that refuses writes, in milliseconds.
 const CATCH_UP_MS: u64 = 2_000;
+/// The sequence number of a node without data, at most: some servers write one entry when they start.
+const NOTHING: u64 = 1;
 pub(super) const SWITCHED_OFF: &str =
     "automatic failover is switched off; replace it with POST …/failover";
 
@@ -22,6 +24,15 @@ pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision
     };
     let health = situation.health;
     let has_refused = health.refusals(&master.id) >= situation.options.failover_after;
+    let mut nodes = shard
+        .shard
+        .nodes
+        .iter()
+        .zip(&decision.cluster.shards[shard.index].nodes);
+    if nodes.any(|(was, is)| was.has_synced && !is.has_synced) {
+        // A replica has just turned out to lack data. The next round does not count on it.
+        return;
+    }
     let (state, replaced) = match seen {
         // Its replicas answer again in a moment, and one of them may have the most.
         _ if situation.is_holding(shard) => return,
@@ -196,9 +207,9 @@ pub(crate) fn candidate<'a>(
     master_had: Option<u64>,
 ) -> Result<(&'a Node, u64), String> {
     let index = shard.index;
-    let copies = shard
-        .copies()
-        .filter(|(_, it)| it.sequence > 0 || master_had.unwrap_or(0) == 0);
+    let copies = shard.copies().filter(|(_, it)| {
+        it.sequence > NOTHING || master_had.unwrap_or(0) <= it.sequence + NOTHING
+    });
     let (barred, fit): (Vec<_>, Vec<_>) =
         copies.partition(|(node, probe)| is_barred(node, probe, views));
     // The first of equals.

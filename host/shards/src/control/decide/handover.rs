@@ -56,19 +56,23 @@ pub(crate) fn complete_handover(
     let shard = &cluster.shards[index];
     let handover = shard.handover.clone()?;
     let is_fenced = matches!(master.standing, Standing::At(at) if (handover.version..=cluster.version).contains(&at));
-    let has_all = shard.is_followed_by(successor) && successor.sequence >= master.sequence;
+    // The sequence number of a replica that is not linked may belong to another history.
+    let has_all = shard.is_followed_by(successor)
+        && successor.is_linked
+        && successor.sequence >= master.sequence;
+    let old = shard.master()?.clone();
     let new = shard.nodes.iter().find(|node| node.id == handover.to)?;
     if !is_fenced || !has_all || new.needs_resync {
         return None;
     }
     let text = format!(
         "{} takes over shard {index} from {}, {}",
-        new.addr,
-        shard.master()?.addr,
-        handover.reason
+        new.addr, old.addr, handover.reason
     );
     cluster
         .promote(index, &handover.to, Some(successor.sequence))
         .ok()?;
+    // It has all that the new master has, so it can replace that one from the first moment.
+    cluster.change_node(&old.id, |node| node.has_synced = true);
     Some((EventKind::Failover, text))
 }

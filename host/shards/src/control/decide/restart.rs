@@ -44,8 +44,15 @@ pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision
     let known = situation.health.reading(&master.id);
     let lost = known.and_then(|known| lost_since(known, probe));
     let witness = |replica| witness(situation, shard, (probe, known), replica);
+    // One that was never seen with all data still has more than a master that is known to have lost some.
+    let has_more = |theirs: &Probe| {
+        lost.is_some() && probe.lineage.is_none() && theirs.sequence > probe.sequence
+    };
     let (late, in_time): (Vec<_>, Vec<_>) = shard
-        .copies()
+        .followers()
+        .filter(|(node, theirs)| {
+            node.has_synced || has_more(theirs) || has_its_writes(situation, shard, node)
+        })
         .filter_map(witness)
         .partition(|it| it.probe.is_linked);
     if !is_accepted
@@ -70,10 +77,20 @@ pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision
     let silent: Vec<&Node> = silent.map(|(node, _)| node).collect();
     if probe.lineage.is_none() {
         // Such a replica may go on from its own sequence number, with other contents than its master.
-        for node in diverged.chain(silent.iter().copied()) {
-            decision.cluster.change_node(&node.id, |node| {
-                (node.needs_resync, node.strayed_at) = (true, 0)
+        let comparisons = &situation.evidence(shard).comparisons;
+        let doubtful = shard
+            .replicas()
+            .filter(|(node, seen)| match comparisons.get(&node.id) {
+                Some(compared) => *compared != Comparison::Contained,
+                None => {
+                    most.is_some()
+                        && !seen
+                            .as_ref()
+                            .is_ok_and(|it| it.is_linked || it.sequence == 0)
+                }
             });
+        for node in diverged.chain(doubtful.map(|(node, _)| node)) {
+            resync(node, decision);
         }
     }
     let Some((count, unit)) = most.filter(|_| !is_accepted) else {
@@ -105,6 +122,21 @@ pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision
         Loss::new(count, unit, reason),
         decision,
     );
+}
+
+/// Whether the logs show that a replica has left its master's history only after that became the master. Then what it
+/// has beyond is from this master, and it lacks nothing before.
+fn has_its_writes(situation: &Situation<'_>, shard: ProbedShard<'_>, node: &Node) -> bool {
+    let forks = &shard.shard.forks;
+    let began_at = forks.shared_since(forks.newest().saturating_sub(1));
+    let compared = situation.evidence(shard).comparisons.get(&node.id);
+    matches!(compared, Some(Comparison::Diverged { shared, .. }) if *shared > began_at)
+}
+
+fn resync(node: &Node, decision: &mut Decision) {
+    decision.cluster.change_node(&node.id, |node| {
+        (node.needs_resync, node.strayed_at) = (true, 0);
+    });
 }
 
 /// Reports a loss that no failover can undo. It is trouble until an operator accepts it.
@@ -200,9 +232,18 @@ fn replace(
     decision.events.extend(lost);
     match &probe.lineage {
         // What it has taken since its start is counted when it learns whom to follow.
-        None => decision
-            .cluster
-            .doubt_history(&master.id, best.shared, situation.is_upgraded),
+        None => {
+            decision
+                .cluster
+                .doubt_history(&master.id, best.shared, situation.is_upgraded);
+            // A replica that was not kept from it may have copied those writes.
+            for (node, seen) in shard.replicas() {
+                let is_witness = witnesses.iter().any(|it| it.node.id == node.id);
+                if !is_witness && !seen.as_ref().is_ok_and(|it| it.is_held) {
+                    resync(node, decision);
+                }
+            }
+        }
         Some(lineage) if !lineage.is_logged && lineage.unsaved > 0 => {
             let cause = format!(
                 "{} took them after it came back with less data",
@@ -276,12 +317,15 @@ fn witness<'a>(
         }
         _ => {
             // Until a replica has caught up after a failover, it may have writes of the master before.
-            let is_current = node.synced_at >= shard.shard.forks.newest();
-            if !is_current && known.is_some_and(|known| known.sequence <= master.sequence) {
-                return None;
-            }
+            let is_current = node.synced_at >= shard.shard.forks.newest()
+                || shard.shard.replaced.is_none()
+                || shard.shard.has_handed_over(node)
+                || has_its_writes(situation, shard, node);
             let ahead = probe.sequence.saturating_sub(master.sequence);
             let ahead = if probe.is_linked { 0 } else { ahead };
+            if !is_current && known.map_or(ahead == 0, |known| known.sequence <= master.sequence) {
+                return None;
+            }
             match situation.evidence(shard).comparisons.get(&node.id) {
                 // A node that compares histories logs an entry of its own whenever it starts.
                 Some(Comparison::Contained) if ahead <= OWN_ENTRIES => return None,

@@ -323,3 +323,27 @@ fn a_replica_gives_up_its_own_writes_only_for_a_stable_master_that_has_lost_noth
     leader.cluster.shards[0].loss = Some(crate::Loss::new(1, "writes", String::new()));
     assert_eq!(repairs(&leader.round(&seen)), []);
 }
+
+#[test]
+fn a_master_that_has_handed_over_can_replace_its_successor_at_once() {
+    let mut leader = Leader::of(1);
+    let to = leader.cluster.shards[0].nodes[1].id.clone();
+    leader.cluster.begin_handover(0, &to, 1_000, String::new());
+    let at = |version, seen| with(seen, |it| it.standing = Standing::At(version));
+    leader.round(&[at(2, master("first", 100)), replica(false, 100)]);
+    assert_eq!(leader.master(), 1, "the successor is not linked");
+    leader.round(&[at(2, master("first", 100)), replica(true, 100)]);
+    assert_eq!(leader.master(), 2);
+    leader.rounds(3, &[at(3, held(100)), gone()]);
+    assert_eq!(leader.master(), 1);
+}
+
+#[test]
+fn a_replica_that_comes_back_with_less_does_not_replace_its_master() {
+    for sequence in [1, 40] {
+        let mut leader = Leader::of(1);
+        leader.rounds(2, &[gone(), gone()]);
+        leader.rounds(3, &[gone(), replica(false, sequence)]);
+        assert_eq!(leader.master(), 1);
+    }
+}
