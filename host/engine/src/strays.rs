@@ -42,6 +42,9 @@ pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<Comparison>) ->
             ..
         }) => Some(limit.min(shared)),
         _ if has_lost => Some(0),
+        Some(Comparison::Diverged { missing, .. }) => {
+            Some(limit.min(probe.sequence.saturating_sub(missing)))
+        }
         _ => Some(limit),
     }
 }

@@ -219,6 +219,10 @@ impl Health {
 
     /// Records the data of a master that was checked, or what a previous leader has stored.
     pub(super) fn trust(&mut self, id: &NodeId, reading: Reading) {
+        if self.reading(id).is_some() {
+            // A full copy from before a master's restart may have writes that it has lost.
+            self.nodes.values_mut().for_each(|node| node.resync = None);
+        }
         let health = self.nodes.entry(id.clone()).or_default();
         (health.reading, health.before) = (Some(reading), None);
     }

@@ -149,7 +149,7 @@ impl Observer<'_> {
     ) -> BTreeMap<NodeId, Comparison> {
         let known = self.health.reading(&master.id).map(|known| known.sequence);
         let mut asked = vec![];
-        for (node, probe) in shard.followers() {
+        for (node, probe) in shard.answering() {
             // Without an earlier reading, nothing says that it was restarted, unless a replica has lost its link.
             if known.is_none() && probe.is_linked {
                 continue;

@@ -48,8 +48,8 @@ struct Driver {
     stage: Arc<Stage>,
     random: StdRng,
     defect: Option<Defect>,
-    /// The twin can stop migrations, as Redis can, but does not replace masters as Redis does. So as Redis, it keeps
-    /// its masters.
+    /// The twin can stop migrations, as Redis can, but neither gossips nor replaces masters as Redis does. So as
+    /// Redis, only its migrations and its leader fail.
     kind: EngineKind,
     settings: Settings,
     /// How far a replica lags at most, in milliseconds.

@@ -4,7 +4,7 @@
 //! * A later `writes-lost` event of its shard counts it. An event for n writes covers n of them.
 //! * A fault took it off a disk, and no living node held it then, or the last one died before it was the master.
 //! * A fault took it off its master's disk, and nobody could keep the replicas from copying that: no member led, or
-//!   the nodes that had the write had a fault of their own.
+//!   the nodes that had the write had a fault of their own, or were waiting to be resynchronised.
 //!
 //! In the last two cases an event must report a loss all the same if a master was emptied that had had the write for
 //! long.
@@ -59,7 +59,7 @@ struct Write {
 
 /// The nodes from which the leader can get back what a master loses.
 pub(crate) struct Witnesses {
-    /// Those that it can reach and hold.
+    /// Those that it can reach, hold and promote.
     pub(crate) reachable: Vec<NodeAddr>,
     /// Those among them that it has known as healthy replicas for a while.
     pub(crate) settled: Vec<NodeAddr>,

@@ -24,7 +24,7 @@ mod writer;
 
 use self::driver::{Coverage, Defect, run};
 
-const SEEDS: u64 = 30;
+const SEEDS: u64 = 60;
 
 #[test]
 fn whatever_happens_clusters_recover_and_account_for_every_write() {

@@ -15,6 +15,8 @@ use crate::probed::ProbedShard;
 
 /// How many entries a replica may be ahead of a master that has all of its writes.
 const OWN_ENTRIES: u64 = 8;
+/// A replica that waits for a full copy has logged at least this much padding, which no client has written.
+const PADDING: u64 = 50_000;
 
 /// A replica with writes that its restarted master lacks.
 struct Witness<'a> {
@@ -48,13 +50,23 @@ pub(super) fn decide(situation: &Situation<'_>, shard: ProbedShard<'_>, decision
     let has_more = |theirs: &Probe| {
         lost.is_some() && probe.lineage.is_none() && theirs.sequence > probe.sequence
     };
-    let (late, in_time): (Vec<_>, Vec<_>) = shard
+    let (mut late, in_time): (Vec<_>, Vec<_>) = shard
         .followers()
         .filter(|(node, theirs)| {
             node.has_synced || has_more(theirs) || has_its_writes(situation, shard, node)
         })
         .filter_map(witness)
         .partition(|it| it.probe.is_linked);
+    // One that has writes of its own cannot take over, but shows what the master has lost.
+    let is_news = lost.is_some() || shard.shard.loss.is_none();
+    let strayed = shard
+        .answering()
+        .filter(|(node, _)| is_news && node.needs_resync && has_its_writes(situation, shard, node));
+    late.extend(
+        strayed
+            .filter_map(witness)
+            .filter(|it| it.missing.0 < PADDING),
+    );
     if !is_accepted
         && known.is_some()
         && (situation.is_holding(shard) || awaits_replica(situation, shard))
@@ -329,6 +341,7 @@ fn witness<'a>(
             match situation.evidence(shard).comparisons.get(&node.id) {
                 // A node that compares histories logs an entry of its own whenever it starts.
                 Some(Comparison::Contained) if ahead <= OWN_ENTRIES => return None,
+                None if ahead <= OWN_ENTRIES && known.is_none() => return None,
                 Some(Comparison::Diverged { shared, missing }) => {
                     ((ahead.max(*missing), "writes"), shared.unwrap_or(0))
                 }

@@ -145,7 +145,7 @@ impl Migrator<'_> {
             ));
         }
         for index in [from, to] {
-            if let Some(reason) = self.may_be_replaced(cluster, *index).await {
+            if let Some(reason) = self.unchecked(cluster, *index).await {
                 return Next::Postpone(reason);
             }
         }
@@ -175,7 +175,7 @@ impl Migrator<'_> {
             Ok(Arrived::Not { .. }) => {}
             Err(reason) => return Next::Retry(reason),
         }
-        if let Some(reason) = self.may_be_replaced(cluster, ends.from).await {
+        if let Some(reason) = self.unchecked(cluster, ends.from).await {
             return Next::Wait(reason);
         }
         let source = &ends.transfer.source.addr;
@@ -205,7 +205,10 @@ impl Migrator<'_> {
             Err(error) => return Next::Wait(format!("{source} {error}")),
         };
         let is_ours = match &status {
-            Some(status) => self.is_at_target(cluster, job, ends, &status.destination).await,
+            Some(status) => {
+                self.is_at_target(cluster, job, ends, &status.destination)
+                    .await
+            }
             None => false,
         };
         match (started, status) {
@@ -269,7 +272,11 @@ impl Migrator<'_> {
             .as_ref()
             .is_none_or(|id| *id == ends.transfer.source_id);
         let ours = match status.filter(|status| is_same && status.slots == ends.transfer.slots) {
-            Some(status) if self.is_at_target(cluster, job, ends, &status.destination).await => {
+            Some(status)
+                if self
+                    .is_at_target(cluster, job, ends, &status.destination)
+                    .await =>
+            {
                 Some(status)
             }
             _ => None,
@@ -314,7 +321,13 @@ impl Migrator<'_> {
     /// They are if the node was the master when it received them: a replica that has replaced it since has
     /// them too. But if it was replaced before they arrived and does not know that yet, only this node has
     /// them. And one that was restarted since may have lost them.
-    async fn is_at_target(&self, cluster: &Cluster, job: &Job, ends: &Ends, holder: &NodeId) -> bool {
+    async fn is_at_target(
+        &self,
+        cluster: &Cluster,
+        job: &Job,
+        ends: &Ends,
+        holder: &NodeId,
+    ) -> bool {
         let shard = &cluster.shards[ends.to];
         let Some(node) = shard.nodes.iter().find(|node| node.id == *holder) else {
             return false;

@@ -1,6 +1,6 @@
 //! What a migration does about masters that were restarted or replaced.
 //!
-//! A master that is back may have less than its replicas, so no slots leave it or reach it until the rounds have
+//! A master that is back may have lost data, so no slots leave it or reach it until the rounds have
 //! checked it. And if both ends of a Kvrocks migration forget an attempt, its target may have served the slots for a
 //! moment. The source keeps them, and the next attempt replaces their keys at the target, so an event counts that.
 
@@ -41,14 +41,6 @@ impl Migrator<'_> {
                 master.addr
             )
         })
-    }
-
-    /// The same where a replica may have what the master has lost.
-    pub(super) async fn may_be_replaced(&self, cluster: &Cluster, index: usize) -> Option<String> {
-        match cluster.shards[index].nodes.len() {
-            1 => None,
-            _ => self.unchecked(cluster, index).await,
-        }
     }
 
     /// The master of a shard as it is now; none if it does not answer, or nothing depends on that.

@@ -35,7 +35,7 @@ impl Driver {
         if self.is_faulty(&node) && twin.is_alive(&node) {
             return;
         }
-        let first = [0, 15][usize::from(self.kind == EngineKind::Redis)];
+        let first = [0, 17][usize::from(self.kind == EngineKind::Redis)];
         match self.random.random_range(first..18) {
             0..5 => self.restart(&cluster, shard, &node).await,
             _ if self.is_faulty(&node) => {}
@@ -123,14 +123,15 @@ impl Driver {
         let nodes = &cluster.shards[shard].nodes;
         let has_leader = is_older(None, Duration::ZERO);
         let reachable = nodes.iter().filter(|node| {
-            has_leader && !self.is_faulty(&node.addr) && !self.unreliable.contains(&node.addr)
+            let is_sound = !node.needs_resync && !self.unreliable.contains(&node.addr);
+            has_leader && is_sound && !self.is_faulty(&node.addr)
         });
         let is_calm = is_older(None, SETTLED)
             && is_older(Some(cluster.shards[shard].id), SETTLED)
             && !nodes.iter().any(|node| self.is_faulty(&node.addr));
         let settled = reachable
             .clone()
-            .filter(|node| is_calm && !node.needs_resync && self.stage.twin.is_linked(&node.addr));
+            .filter(|node| is_calm && self.stage.twin.is_linked(&node.addr));
         Witnesses {
             settled: settled.map(|node| node.addr.clone()).collect(),
             reachable: reachable.map(|node| node.addr.clone()).collect(),
