@@ -251,7 +251,8 @@ fn replace(
             // A replica that was not kept from it may have copied those writes.
             for (node, seen) in shard.replicas() {
                 let is_witness = witnesses.iter().any(|it| it.node.id == node.id);
-                if !is_witness && !seen.as_ref().is_ok_and(|it| it.is_held) {
+                let is_safe = |it: &Probe| it.is_held && it.sequence <= best.shared;
+                if !is_witness && !seen.as_ref().is_ok_and(is_safe) {
                     resync(node, decision);
                 }
             }
