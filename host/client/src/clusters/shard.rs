@@ -201,6 +201,7 @@ mod tests {
     #[test]
     fn only_what_was_given_is_changed() {
         let mut attributes = ShardAttributes {
+            accept_loss: false,
             weight: None,
             zone: None,
             draining: Some(false),
