@@ -33,7 +33,7 @@ pub(crate) use self::decide::{
 use self::migrate::Migrator;
 #[cfg(test)]
 pub(crate) use self::readings::Readings;
-pub(crate) use self::readings::master_sequence;
+pub(crate) use self::readings::{master_sequence, unchecked};
 use self::round::Rounds;
 use crate::keys;
 use crate::model::Cluster;

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use portolan_consensus::documents::{Document, Stored, encode};
 use portolan_consensus::{Consistency, Space, Txn};
-use portolan_engine::{Lineage, NodeId};
+use portolan_engine::{Lineage, NodeId, Probe};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::health::{Health, Reading};
 use crate::keys;
-use crate::model::{Cluster, Shard};
+use crate::model::{Cluster, Node, Shard};
 use crate::names::Place;
 use crate::store::ClusterStore;
 
@@ -57,6 +57,23 @@ pub(crate) async fn master_sequence(
         .masters
         .get(master)
         .copied()
+}
+
+/// The reason to wait if a master was restarted, and the leader has not checked its data yet.
+pub(crate) async fn unchecked(
+    store: &ClusterStore,
+    place: &Place,
+    master: &Node,
+    probe: &Probe,
+) -> Option<String> {
+    let readings = Readings::load(store, place).await;
+    let is_another = readings.processes.get(&master.id)? != probe.process.as_ref()?;
+    is_another.then(|| {
+        format!(
+            "{} was restarted, and its data is being checked",
+            master.addr
+        )
+    })
 }
 
 /// What was stored last, and when.

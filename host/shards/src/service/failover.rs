@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Push;
 use crate::control::{
-    candidate, given_up, is_barred, master_sequence, note_versions, peers_object,
+    candidate, given_up, is_barred, master_sequence, note_versions, peers_object, unchecked,
 };
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
@@ -161,14 +161,20 @@ impl Shards {
             Ok(_) if theirs.is_held && (has_lost || request.force) => {
                 failover.replace(theirs.sequence).await?
             }
-            Ok(_) if theirs.is_held => {
-                return Err(ShardsError::Conflict(format!(
-                    "{} was restarted, and its data is being checked; nothing was changed: try again",
-                    master.addr
-                )));
+            Ok(ours) => {
+                let held = theirs
+                    .is_held
+                    .then(|| format!("{} is still kept from its master", replica.addr));
+                if let Some(reason) = unchecked(&self.store, &place, master, ours).await.or(held) {
+                    return Err(ShardsError::Conflict(format!(
+                        "{reason}; nothing was changed: try again"
+                    )));
+                }
+                match cluster.engine.hands_over() {
+                    true => failover.let_nodes_hand_over().await?,
+                    false => failover.hand_over(ours).await?,
+                }
             }
-            Ok(_) if cluster.engine.hands_over() => failover.let_nodes_hand_over().await?,
-            Ok(ours) => failover.hand_over(ours).await?,
         };
         Ok((replica.id.clone(), pushed))
     }

@@ -144,8 +144,9 @@ impl Failover<'_> {
         self.end_import(fenced).await?;
         let is_fenced =
             |ours: &Probe| matches!(ours.standing, Standing::At(at) if at >= fenced.version);
-        let waited =
-            self.wait_until(|ours, theirs| !is_fenced(ours) || theirs.sequence >= ours.sequence);
+        let waited = self.wait_until(|ours, theirs| {
+            !is_fenced(ours) || theirs.is_linked && theirs.sequence >= ours.sequence
+        });
         let (ours, theirs) = waited.await?;
         if ours.process != before.process {
             return Err(self.overtaken());

@@ -287,6 +287,8 @@ impl Shards {
             let before = stored.document;
             let mut after = before.clone();
             change(&mut after)?;
+            // Another request may have added the same node since it was checked.
+            after.check().map_err(ShardsError::Conflict)?;
             let key = keys::cluster(&namespace, &name);
             let mut txn = Txn::new()
                 .guard(Space::Shards, key.as_str(), stored.modified)

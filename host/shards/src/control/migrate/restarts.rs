@@ -4,43 +4,25 @@
 //! checked it. And if both ends of a Kvrocks migration forget an attempt, its target may have served the slots for a
 //! moment. The source keeps them, and the next attempt replaces their keys at the target, so an event counts that.
 
-use std::collections::BTreeMap;
-
-use portolan_consensus::documents::{Document, Stored, encode};
-use portolan_consensus::{Consistency, Space, Txn};
-use portolan_engine::{MigrationState, NodeId};
-use serde::{Deserialize, Serialize};
+use portolan_consensus::documents::{Stored, encode};
+use portolan_consensus::{Space, Txn};
+use portolan_engine::MigrationState;
 
 use super::Migrator;
 use super::next::Next;
+use crate::control::unchecked;
 use crate::error::ShardsError;
 use crate::events::writes_lost;
 use crate::keys;
 use crate::migration::{Job, Migrations, Receiver};
 use crate::model::Cluster;
 
-/// The part of the stored readings that names the process of each master whose data was checked.
-#[derive(Serialize, Deserialize)]
-struct Checked {
-    #[serde(default)]
-    processes: BTreeMap<NodeId, String>,
-}
-
-impl Document for Checked {}
-
 impl Migrator<'_> {
     /// The reason to wait if the master of a shard was restarted and is not checked yet.
     pub(super) async fn unchecked(&self, cluster: &Cluster, index: usize) -> Option<String> {
         let master = cluster.shards[index].master()?;
-        let process = self.nodes.probe(cluster, master).await.ok()?.process?;
-        let key = keys::sequences(&self.place.0, &self.place.1);
-        let checked: Stored<Checked> = self.store.load(&key, Consistency::Stale).await.ok()??;
-        (*checked.document.processes.get(&master.id)? != process).then(|| {
-            format!(
-                "{} was restarted, and its data is being checked",
-                master.addr
-            )
-        })
+        let probe = self.nodes.probe(cluster, master).await.ok()?;
+        unchecked(self.store, self.place, master, &probe).await
     }
 
     /// The master of a shard as it is now; none if it does not answer, or nothing depends on that.
