@@ -118,6 +118,7 @@ GET    /api/v1/dns/events                                     reader operator ad
 GET    /api/v1/controller/leader                              reader operator admin
 GET    /api/v1/namespaces                                     reader operator admin
 POST   /api/v1/namespaces                                     operator admin
+GET    /api/v1/namespaces/{namespace}                         reader operator admin
 DELETE /api/v1/namespaces/{namespace}                         operator admin
 GET    /api/v1/namespaces/{namespace}/clusters                reader operator admin
 POST   /api/v1/namespaces/{namespace}/clusters                operator admin
