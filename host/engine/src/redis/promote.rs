@@ -1,8 +1,11 @@
 //! Makes a replica the master.
 //!
-//! The other masters are not asked to vote: a majority of Portolan's voters has decided. They vote for a shard only
-//! once in twice their `cluster-node-timeout`, and for one shard per epoch. And Redis 7 counts the votes of its last
-//! election again, becomes the master under its old epoch, and loses to the old master a moment later.
+//! A majority of Portolan's voters has decided, so the replica does not depend on the votes of the other masters. They
+//! vote for a shard only once in twice their `cluster-node-timeout`, and for one shard per epoch. And Redis 7 counts the
+//! votes of its last election again, becomes the master under its old epoch, and loses to the old master a moment later.
+//!
+//! Valkey 9 tries an election first all the same. If it deletes keys of a migration as it becomes the master, it
+//! replicates the `TAKEOVER` that made it one, and its replicas carry that out and crash (seen with 9.1.2).
 
 use std::time::Duration;
 
@@ -11,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::view::View;
 use super::{Redis, stranger};
 use crate::engine::Engine;
+use crate::info::field;
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Access, NodeError, Probe};
 use crate::topology::{Pushed, Role};
@@ -21,6 +25,8 @@ pub(super) const PING: Duration = Duration::from_millis(500);
 const HAND_OVER: Duration = Duration::from_secs(4);
 /// How long the old master's writes are paused at most: until it has heard that it is replaced.
 const PAUSE: Duration = Duration::from_secs(10);
+/// How long the other masters may take to vote.
+const VOTE: Duration = Duration::from_millis(400);
 /// How long a replica may take to become the master without votes.
 const TAKE_OVER: Duration = Duration::from_secs(1);
 
@@ -139,8 +145,27 @@ impl Redis {
         }
     }
 
-    /// Makes a replica the master under a new epoch, without anybody's consent.
+    /// Makes a replica the master under a new epoch, with or without anybody's consent.
     pub(super) async fn seize(&self, node: &Access) -> Result<Pushed, NodeError> {
+        let server: String = self.ask(node, &["INFO", "server"]).await?;
+        let major = field(&server, "valkey_version")
+            .and_then(|it| it.split('.').next()?.parse::<u32>().ok());
+        let before = self.view(node).await?;
+        let masters = before.entries.iter().filter(|it| !it.slots.is_empty());
+        if major >= Some(9) && masters.count() > 1 {
+            if let elected @ Ok(_) = self.fail_over(node, &["FORCE"], VOTE).await {
+                return elected;
+            }
+            let now = self.view(node).await?;
+            let follows = now
+                .me()
+                .master
+                .as_ref()
+                .filter(|it| Some(*it) != before.me().master.as_ref());
+            if let Some(addr) = follows.and_then(|id| now.get(id)?.addr.as_ref()) {
+                return Err(replaced_by(addr));
+            }
+        }
         self.fail_over(node, &["TAKEOVER"], TAKE_OVER).await
     }
 

@@ -325,6 +325,14 @@ fn witness<'a>(
 ) -> Option<Witness<'a>> {
     let (missing, shared) = match (&master.lineage, &probe.lineage) {
         (Some(ours), Some(theirs)) => {
+            // A source logs that it has deleted migrated keys before its replicas hear of it.
+            let mut moving = situation.observation.moving.iter();
+            let was = known.and_then(|known| known.lineage.as_ref());
+            let has_grown =
+                was.is_some_and(|was| was.log_bytes.is_some() && ours.log_bytes > was.log_bytes);
+            if has_grown && moving.any(|job| job.concerns(situation.cluster, shard.index)) {
+                return None;
+            }
             let missing = more_by_lineage((ours, known), (theirs, probe.sequence));
             (missing.filter(|_| !probe.is_linked)?, 0)
         }
