@@ -47,6 +47,7 @@ def clusters(api):
     def is_at_rest():
         return all(it["state"] in ("done", "cancelled") for it in api.send("list_migrations")["data"]["migrations"])
 
+    api.all("check_that_namespace_exists")
     api.all("get_leader list_namespaces list_clusters list_shards get_shard patch_shard push_topology")
     api.all("put_settings_of_cluster get_settings_of_cluster")
     api.send("get_cluster", query={"status": "true"})
