@@ -26,7 +26,7 @@ pub struct Options {
     /// client retries over TCP. 1232 passes every network without fragmentation (DNS flag day
     /// 2020).
     pub udp_bytes: u16,
-    /// The most open TCP connections. Further ones are closed at once.
+    /// The most open TCP connections. A further one replaces the one that has been idle for longest.
     pub tcp_connections: usize,
     /// How long a TCP connection may be idle or take for one message. Milliseconds.
     pub tcp_idle_ms: u64,

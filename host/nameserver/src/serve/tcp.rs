@@ -1,13 +1,18 @@
 //! Queries over TCP (RFC 7766): several on one connection, one after another.
+//!
+//! At the limit of connections, a new one replaces an old one, so that idle connections shut nobody out (§6.2.3).
 
+use std::cmp::Reverse;
+use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -17,6 +22,28 @@ use crate::shared::Shared;
 /// The pause after a connection could not be accepted, usually because too many files are open.
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// An open connection.
+struct Open {
+    client: IpAddr,
+    /// When it was accepted, or has last taken an answer.
+    active: Arc<Mutex<Instant>>,
+    task: AbortHandle,
+}
+
+/// Closes the connection that has been idle for longest, among those of the address that has the most.
+fn evict(open: &mut HashMap<Id, Open>) {
+    let mut counts = HashMap::<IpAddr, usize>::new();
+    for connection in open.values() {
+        *counts.entry(connection.client).or_default() += 1;
+    }
+    let rank = |it: &&Open| (Reverse(counts[&it.client]), *it.active.lock());
+    let chosen = open.values().min_by_key(rank).map(|it| it.task.id());
+    if let Some(connection) = chosen.and_then(|id| open.remove(&id)) {
+        tracing::debug!(client = %connection.client, "too many dns connections; one is closed");
+        connection.task.abort();
+    }
+}
+
 /// Answers queries until `shutdown`.
 pub(crate) async fn serve(
     shared: Arc<Shared>,
@@ -24,23 +51,28 @@ pub(crate) async fn serve(
     shutdown: &CancellationToken,
 ) {
     let mut connections = JoinSet::new();
+    let mut open = HashMap::new();
+    let limit = shared.options.tcp_connections;
     loop {
-        shared.meter.connections(connections.len());
+        shared.meter.connections(open.len());
         tokio::select! {
             () = shutdown.cancelled() => return connections.shutdown().await,
-            Some(ended) = connections.join_next() => {
-                if let Err(error) = ended {
+            Some(ended) = connections.join_next_with_id() => {
+                open.remove(&ended.as_ref().map_or_else(JoinError::id, |(id, ())| *id));
+                if let Some(error) = ended.err().filter(JoinError::is_panic) {
                     tracing::error!(%error, "a dns connection ended abnormally");
                 }
             }
-            accepted = listener.accept() => match accepted {
-                Ok((stream, client)) if connections.len() < shared.options.tcp_connections => {
-                    connections.spawn(connection(Arc::clone(&shared), stream, client));
-                }
-                // The connection is dropped and so closed. The client tries another server, or
-                // tries again.
-                Ok((_, client)) => {
-                    tracing::debug!(%client, "too many dns connections");
+            // An evicted connection holds its descriptor until its task has ended.
+            accepted = listener.accept(), if connections.len() <= limit => match accepted {
+                Ok((stream, client)) => {
+                    if open.len() >= limit {
+                        evict(&mut open);
+                    }
+                    let active = Arc::new(Mutex::new(Instant::now()));
+                    let serving = connection(Arc::clone(&shared), stream, client, Arc::clone(&active));
+                    let (task, client) = (connections.spawn(serving), client.ip());
+                    open.insert(task.id(), Open { client, active, task });
                 }
                 Err(error) => {
                     tracing::warn!(%error, "a dns connection could not be accepted");
@@ -51,14 +83,24 @@ pub(crate) async fn serve(
     }
 }
 
-async fn connection(shared: Arc<Shared>, mut stream: TcpStream, client: SocketAddr) {
-    if let Err(error) = converse(&shared, &mut stream, client.ip()).await {
+async fn connection(
+    shared: Arc<Shared>,
+    mut stream: TcpStream,
+    client: SocketAddr,
+    active: Arc<Mutex<Instant>>,
+) {
+    if let Err(error) = converse(&shared, &mut stream, client.ip(), &active).await {
         tracing::debug!(%error, %client, "a dns connection ended early");
     }
 }
 
 /// Answers queries until the client closes the connection or is idle for too long.
-async fn converse(shared: &Shared, stream: &mut TcpStream, client: IpAddr) -> io::Result<()> {
+async fn converse(
+    shared: &Shared,
+    stream: &mut TcpStream,
+    client: IpAddr,
+    active: &Mutex<Instant>,
+) -> io::Result<()> {
     let patience = Duration::from_millis(shared.options.tcp_idle_ms);
     stream.set_nodelay(true)?;
     loop {
@@ -73,11 +115,13 @@ async fn converse(shared: &Shared, stream: &mut TcpStream, client: IpAddr) -> io
             Response::Reply(reply) => {
                 shared.meter.answered("tcp", reply.rcode());
                 send(stream, &reply.encode(), patience).await?;
+                *active.lock() = Instant::now();
             }
             Response::Transfer(transfer) => {
                 let messages = transfer.over_tcp(shared, client);
                 for message in messages {
                     send(stream, &message, patience).await?;
+                    *active.lock() = Instant::now();
                 }
             }
         }

@@ -173,7 +173,6 @@ async fn who_falls_behind_the_history_reads_again() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_connection_carries_several_queries_and_an_idle_one_is_closed() {
     let options = Options {
-        tcp_connections: 1,
         tcp_idle_ms: 1_000,
         ..options()
     };
@@ -187,34 +186,36 @@ async fn one_connection_carries_several_queries_and_an_idle_one_is_closed() {
         let got = exchange(&mut stream, &query(name, RecordType::A)).await;
         assert_eq!(got.answers.len(), usize::from(name.starts_with("www")));
     }
-    // Only one connection is allowed, and the first one has it.
-    let mut second = TcpStream::connect(served.address).await.unwrap();
-    assert_eq!(
-        timeout(PATIENCE, second.read(&mut [0; 1]))
-            .await
-            .unwrap()
-            .unwrap_or(0),
-        0
-    );
-    assert_eq!(
-        timeout(PATIENCE, stream.read(&mut [0; 1]))
-            .await
-            .unwrap()
-            .unwrap(),
-        0
-    );
-    // When the first one is closed, another can connect.
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        let mut third = TcpStream::connect(served.address).await.unwrap();
-        let packet = query("www.example.com.", RecordType::A);
-        let mut framed = vec![0, u8::try_from(packet.len()).unwrap()];
-        framed.extend(packet);
-        if third.write_all(&framed).await.is_ok() && third.read_u16().await.is_ok() {
-            break;
-        }
-        assert!(Instant::now() < deadline, "no connection is free");
+    let end = timeout(PATIENCE, stream.read(&mut [0; 1])).await;
+    assert_eq!(end.unwrap().unwrap(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_connections_shut_no_client_out() {
+    let options = Options {
+        tcp_connections: 4,
+        tcp_idle_ms: 600_000,
+        ..options()
+    };
+    let served = serve(Rig::start().await, options).await;
+    served.rig.create(&["www A 192.0.2.1"]).await;
+    served
+        .comes_to_answer("www.example.com.", &["www.example.com. 300 A 192.0.2.1"])
+        .await;
+    let question = query("www.example.com.", RecordType::A);
+    let neighbour = tokio::net::TcpSocket::new_v4().unwrap();
+    neighbour.bind("127.0.0.2:0".parse().unwrap()).unwrap();
+    let mut neighbour = neighbour.connect(served.address).await.unwrap();
+    let mut idle = Vec::new();
+    for _ in 0..20 {
+        idle.push(TcpStream::connect(served.address).await.unwrap());
     }
+    let mut late = TcpStream::connect(served.address).await.unwrap();
+    assert_eq!(exchange(&mut late, &question).await.answers.len(), 1);
+    // It is the oldest, but the address with the most connections gives way.
+    assert_eq!(exchange(&mut neighbour, &question).await.answers.len(), 1);
+    let end = timeout(PATIENCE, idle[0].read(&mut [0; 1])).await;
+    assert_eq!(end.unwrap().unwrap_or(0), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
