@@ -327,6 +327,23 @@ pub enum Error {
         /// What the other member says.
         sentence: String,
     },
+    /// A write that would hold up all later ones for too long. Nothing was changed.
+    #[error(
+        "the links between the members carry about {capacity} bytes in {} s, too little for a write of {bytes} bytes \
+         behind {waiting} that wait: later writes would wait longer than that. Nothing was changed. Write less at \
+         once, or try again when the links are less busy",
+        within_ms / 1_000
+    )]
+    LinkTooSlow {
+        /// The write's size.
+        bytes: u64,
+        /// The size of earlier writes that are not committed yet.
+        waiting: u64,
+        /// How many bytes arrive within the limit, as measured.
+        capacity: u64,
+        /// How long a write may take to arrive.
+        within_ms: u64,
+    },
 }
 
 fn progress(heard_ms: Option<u64>, lag: u64) -> String {

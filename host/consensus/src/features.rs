@@ -21,9 +21,20 @@ use crate::versions::Versions;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Feature {
     /// All that the first release writes.
-    FirstRelease = 1,
+    FirstRelease,
     /// What protects the data of sharded clusters: handovers, losses, the processes of masters, and their events.
-    ClusterSafety = 2,
+    ClusterSafety,
+    /// The goal of a change of the voters, and what a member had when it was removed.
+    StoredVoterChange,
+}
+
+impl Feature {
+    fn level(self) -> u32 {
+        match self {
+            Self::FirstRelease => 1,
+            Self::ClusterSafety | Self::StoredVoterChange => 2,
+        }
+    }
 }
 
 /// How often a member with a higher level than the group's tries to raise it, and how often other members look.
@@ -35,7 +46,7 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 impl Member {
     /// Whether every member has a feature, now and for ever. Ask before you write what older members cannot read.
     pub fn has_feature(&self, feature: Feature) -> bool {
-        self.feature_level().level >= feature as u32
+        self.feature_level().level >= feature.level()
     }
 
     /// The group's feature level.

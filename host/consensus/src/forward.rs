@@ -121,7 +121,14 @@ impl Member {
         let timeout = deadline.saturating_duration_since(Instant::now());
         let started = Instant::now();
         let span = portolan_trace::child!("raft.forward", leader);
-        match link.call(request, timeout).instrument(span).await {
+        let called = async {
+            match request {
+                // The leader knows how long a write takes on its links, and gives it up itself.
+                Forward::Write(_) => link.call_patiently(request, REQUEST_TIMEOUT).await,
+                _ => link.call(request, timeout).await,
+            }
+        };
+        match called.instrument(span).await {
             Ok(reply) => Ok(reply),
             Err(LinkError::Remote(error)) => Err(error),
             Err(LinkError::NotSent { .. }) => Err(not_led),

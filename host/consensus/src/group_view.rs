@@ -1,6 +1,7 @@
 //! The group as one member sees it, for those who judge its health.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use openraft::Instant as _;
 use portolan_store::MemberId;
@@ -40,6 +41,12 @@ pub struct MemberView {
     /// and in the view of any member but the leader.
     #[serde(default)]
     pub round_trip_us: Option<u64>,
+    /// For how long it has lacked a committed entry, in milliseconds. None in the view of any member but the leader.
+    #[serde(default)]
+    pub behind_ms: Option<u64>,
+    /// How many bytes reach it from the leader in a second. None unless much data was sent there lately.
+    #[serde(default)]
+    pub bytes_per_second: Option<u64>,
 }
 
 impl GroupView {
@@ -87,9 +94,12 @@ impl Member {
         };
         let last = metrics.last_log_index.unwrap_or(0);
         let replicated = metrics.replication.unwrap_or_default();
-        let lag = |id: &MemberId| {
-            let has = replicated.get(id).copied()?.map_or(0, |entry| entry.index);
-            Some(last.saturating_sub(has))
+        let has = |id: &MemberId| Some(replicated.get(id).copied()?.map_or(0, |entry| entry.index));
+        let behind_ms = |has| {
+            self.0
+                .commit_times
+                .lacked_for(has, Instant::now())
+                .as_millis() as u64
         };
         let round_trip_us = |id: &MemberId| {
             let took = self.0.round_trips.median(*id)?;
@@ -99,8 +109,12 @@ impl Member {
             id: *id,
             address: node.addr.clone(),
             heard_ms: heard_ms(id),
-            lag: lag(id),
+            lag: has(id).map(|has| last.saturating_sub(has)),
             round_trip_us: round_trip_us(id),
+            behind_ms: has(id).map(behind_ms),
+            bytes_per_second: has(id)
+                .and_then(|_| self.0.peers.link(*id, node).rate())
+                .map(|rate| rate.within(Duration::from_secs(1))),
         });
         GroupView {
             id: self.id(),

@@ -6,16 +6,20 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::ReadPolicy;
 use portolan_store::raft::{ClientWriteError, Command, Outcome, TypeConfig};
 use portolan_store::{MemberId, Op, Revision, Space, Txn};
+use tokio::time::Instant;
 use tracing::Instrument as _;
 
+use crate::admission;
 use crate::error::Error;
 use crate::member::Member;
 use crate::options::ReadMode;
 use crate::peers::message::{Forward, ForwardReply};
 use crate::unsound::Defect;
 
-/// A little less than the requester waits, so that the reason reaches it.
+/// A write is given up when replication has not advanced for this long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(9);
+/// However it advances: the link may have slowed down since the write was admitted.
+const LONGEST_WRITE: Duration = Duration::from_secs(300);
 /// The timeout of one quorum check.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -29,32 +33,11 @@ impl Member {
         match request {
             Forward::Write(txn) => self.write(txn).await.map(ForwardReply::Written),
             Forward::ReadIndex => self.0.gate.index().await.map(ForwardReply::ReadIndex),
-            Forward::AddLearner { id, addr } => self
-                .add_learner_as_leader(id, addr)
-                .await
-                .map(ForwardReply::Membership),
-            Forward::AddVoter { id, addr } => self
-                .add_voter_as_leader(id, addr)
-                .await
-                .map(ForwardReply::Membership),
-            Forward::ChangeMembership(ids) => {
-                let turn = self.turn_to_change().await?;
-                self.change_voters_as_leader(&turn, ids, false).await
-            }
-            Forward::RemoveMember(id) => self.remove_member_as_leader(id).await,
-            Forward::Promote(id) => self
-                .promote_as_leader(id)
-                .await
-                .map(ForwardReply::Membership),
-            Forward::Demote(id) => self.demote_as_leader(id).await,
-            Forward::SetAddress { id, addr, by } => self
-                .set_address_as_leader(id, addr, by)
-                .await
-                .map(ForwardReply::Membership),
             Forward::HandOver(to) => self
                 .hand_over_as_leader(to)
                 .await
                 .map(ForwardReply::HandedOver),
+            change => self.change_as_leader(change).await,
         }
     }
 
@@ -69,17 +52,18 @@ impl Member {
 
     pub(crate) async fn write(&self, txn: std::sync::Arc<Txn>) -> Result<Revision, Error> {
         self.check_room(&txn)?;
+        admission::check(self, txn.bytes()).await?;
         let span = portolan_trace::child!("raft.replicate", changes = txn.ops.len());
         let steered = txn.ops.iter().filter_map(|op| op.key_in(Space::Steering));
         portolan_trace::Cause::remember(&span, steered);
         let write = self.0.write_gate.write(Command(txn)).instrument(span);
-        let unknown = || Error::UnknownOutcome {
-            what: "the write".into(),
-            waited_ms: WRITE_TIMEOUT.as_millis() as u64,
-        };
-        let response = tokio::time::timeout(WRITE_TIMEOUT, write)
+        let response = self
+            .while_replicating(WRITE_TIMEOUT, write)
             .await
-            .map_err(|_| unknown())?
+            .map_err(|waited| Error::UnknownOutcome {
+                what: "the write".into(),
+                waited_ms: waited.as_millis() as u64,
+            })?
             .map_err(|error| self.write_error(error, "the write"))?;
         match response.response {
             Outcome::Applied => Ok(Revision(response.log_id.index)),
@@ -94,6 +78,29 @@ impl Member {
                 expected,
                 actual,
             }),
+        }
+    }
+
+    /// Waits for a commit for `timeout`, and beyond that while a majority answers and long entries are on their way to
+    /// a voter. The error is how long it has waited.
+    pub(crate) async fn while_replicating<T>(
+        &self,
+        timeout: Duration,
+        commit: impl Future<Output = T>,
+    ) -> Result<T, Duration> {
+        let (started, mut commit) = (Instant::now(), std::pin::pin!(commit));
+        loop {
+            if let Ok(committed) = tokio::time::timeout(timeout, &mut commit).await {
+                return Ok(committed);
+            }
+            let view = self.view();
+            let mut voters = view.members.iter().filter(|it| view.is_voter(it.id));
+            let advances = view.is_leaders()
+                && view.has_quorum(timeout.as_millis() as u64 / 2)
+                && voters.any(|voter| voter.bytes_per_second.is_some());
+            if !advances || started.elapsed() > LONGEST_WRITE {
+                return Err(started.elapsed());
+            }
         }
     }
 

@@ -18,7 +18,9 @@
 #![forbid(unsafe_code)]
 
 mod addresses;
+mod admission;
 mod clock;
+mod commit_times;
 mod confirmed;
 mod contents;
 mod data_dir;
@@ -33,6 +35,7 @@ mod founding;
 mod group;
 mod group_view;
 mod handover;
+mod heartbeats;
 mod invitation;
 mod join;
 mod journal;
@@ -53,6 +56,7 @@ mod read_gate;
 mod recover;
 mod relocation;
 mod restore;
+mod returning;
 mod roll;
 mod round_trips;
 mod runs;
@@ -66,6 +70,7 @@ pub mod testing;
 mod tls;
 mod unsound;
 mod versions;
+mod voter_change;
 mod voters;
 mod within;
 mod workers;

@@ -17,6 +17,8 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::admission;
+use crate::commit_times::CommitTimes;
 use crate::disk::DiskTrouble;
 use crate::error::{Error, StartError};
 use crate::group::Group;
@@ -58,6 +60,7 @@ pub(crate) struct Inner {
     pub changing: tokio::sync::Mutex<()>,
     pub telemetry: Arc<Telemetry>,
     pub round_trips: RoundTrips,
+    pub commit_times: CommitTimes,
     pub strangers: Strangers,
     /// The handlers for questions from other members, by topic.
     pub handlers: RwLock<HashMap<&'static str, Handler>>,
@@ -189,10 +192,11 @@ impl Member {
     ///
     /// # Errors
     /// [`Error::GuardFailed`] when a guard did not hold; [`Error::TooLarge`], [`Error::EmptyKey`] and
-    /// [`Error::StoreFull`] for what may not be stored; [`Error::NoLeader`] when it certainly did not
-    /// happen; [`Error::UnknownOutcome`] when it may have.
+    /// [`Error::StoreFull`] for what may not be stored; [`Error::NoLeader`] and [`Error::LinkTooSlow`] when it
+    /// certainly did not happen; [`Error::UnknownOutcome`] when it may have.
     pub async fn txn(&self, txn: Txn) -> Result<Committed, Error> {
         self.check(&txn)?;
+        admission::check_ahead(self, txn.bytes()).await?;
         match self.submit(Forward::Write(Arc::new(txn))).await? {
             ForwardReply::Written(revision) => Ok(Committed { revision }),
             other => Err(unexpected(self.id(), &other)),
@@ -362,6 +366,11 @@ impl Member {
             return Ok(());
         }
         let index = self.0.gate.index().await?;
+        self.applied(index).await
+    }
+
+    /// Waits until this member has applied an entry.
+    pub(crate) async fn applied(&self, index: u64) -> Result<(), Error> {
         if self.0.store.has_applied(index) {
             return Ok(());
         }

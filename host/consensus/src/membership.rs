@@ -7,14 +7,17 @@ use openraft::errors::ChangeMembershipError;
 use openraft::vote::RaftLeaderId;
 use openraft::{ChangeMembers, alias};
 use portolan_store::raft::{ClientWriteResponse, LogId, Membership, TypeConfig};
-use portolan_store::{Incarnation, MemberId, MemberNode};
+use portolan_store::{Consistency, Incarnation, MemberId, MemberNode};
 use tokio::sync::MutexGuard;
+use tracing::Instrument as _;
 
 use crate::error::Error;
 use crate::member::{Member, unexpected};
 use crate::membership_change::MembershipChange;
 use crate::peers::link::{Link, LinkError};
 use crate::peers::message::{Forward, ForwardReply, Join, JoinReply, Welcome};
+use crate::returning;
+use crate::voter_change::VoterChange;
 
 /// How long a new member may take to answer.
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,7 +35,7 @@ pub(crate) struct Turn<'a> {
 
 impl Member {
     /// Adds a learner: a member that receives the log and does not vote. Adding an existing member again,
-    /// with the same address, succeeds.
+    /// with the same address, succeeds. So does adding a removed member that still has its data directory.
     ///
     /// # Errors
     /// [`Error::IdTaken`] and [`Error::AddressTaken`] when id or address belong to another member,
@@ -124,10 +127,98 @@ impl Member {
         Ok(Turn { _held: held })
     }
 
-    pub(crate) async fn add_learner_as_leader(
+    /// Changes the membership as the leader, and sees the change through, whether or not the requester still waits.
+    pub(crate) async fn change_as_leader(&self, request: Forward) -> Result<ForwardReply, Error> {
+        let member = self.clone();
+        let change = async move {
+            match member.begin_change(request.clone()).await {
+                // The requester may have left the group by now, and the next leader would not answer it.
+                Ok(ForwardReply::HandedOver(_)) => member.pass_on(request).await,
+                Err(Error::NotLeader { .. }) if member.check_leading().is_err() => {
+                    member.pass_on(request).await
+                }
+                ended => ended,
+            }
+        };
+        let change = self.0.stop.clone().run_until_cancelled_owned(change);
+        let ended = tokio::spawn(change.in_current_span()).await;
+        ended.ok().flatten().unwrap_or_else(|| {
+            Err(Error::Interrupted {
+                what: "the membership change".into(),
+                reason: Error::ShuttingDown.to_string(),
+            })
+        })
+    }
+
+    /// Has the next leader go on with a change, which it may have completed by itself.
+    async fn pass_on(&self, request: Forward) -> Result<ForwardReply, Error> {
+        match (self.submit(request.clone()).await, request) {
+            (Err(gone @ Error::NotMembers { .. }), Forward::RemoveMember(id)) => {
+                self.catch_up(Consistency::Linearizable).await?;
+                match self.has_removed(id) {
+                    true => self.as_change().await.map(ForwardReply::Membership),
+                    false => Err(gone),
+                }
+            }
+            (ended, _) => ended,
+        }
+    }
+
+    async fn begin_change(&self, request: Forward) -> Result<ForwardReply, Error> {
+        match request {
+            Forward::AddLearner { id, addr } => {
+                let added = self.add_learner_as_leader(id, addr, true).await;
+                added.map(ForwardReply::Membership)
+            }
+            Forward::AddVoter { id, addr } => {
+                self.add_learner_as_leader(id, addr, false).await?;
+                self.promote_as_leader(id).await
+            }
+            Forward::Promote(id) => self.promote_as_leader(id).await,
+            Forward::ChangeMembership(ids) => {
+                let mut change = VoterChange::begin(self).await?;
+                let goal = &mut change.goal;
+                goal.leaving.extend(&goal.voters);
+                goal.leaving.retain(|id| !ids.contains(id));
+                goal.voters = ids;
+                change.carry_out().await
+            }
+            Forward::Demote(id) => {
+                let mut change = self.change_of(id).await?;
+                change.goal.voters.remove(&id);
+                change.carry_out().await
+            }
+            Forward::RemoveMember(id) => {
+                let mut change = self.change_of(id).await?;
+                change.goal.voters.remove(&id);
+                change.goal.leaving.insert(id);
+                change.carry_out().await
+            }
+            Forward::SetAddress { id, addr, by } => {
+                let moved = self.set_address_as_leader(id, addr, by).await;
+                moved.map(ForwardReply::Membership)
+            }
+            Forward::Write(_) | Forward::ReadIndex | Forward::HandOver(_) => {
+                self.submit(request).await
+            }
+        }
+    }
+
+    /// Begins a change that concerns member `id`.
+    async fn change_of(&self, id: MemberId) -> Result<VoterChange<'_>, Error> {
+        let change = VoterChange::begin(self).await?;
+        match change.membership.get_node(&id) {
+            Some(_) => Ok(change),
+            None => Err(Error::NotMembers { ids: vec![id] }),
+        }
+    }
+
+    /// With `may_return`, the learner may be a member that was removed. That is for an operator to decide.
+    async fn add_learner_as_leader(
         &self,
         id: MemberId,
         addr: String,
+        may_return: bool,
     ) -> Result<MembershipChange, Error> {
         if !is_address(&addr) {
             return Err(Error::BadAddress { addr });
@@ -143,118 +234,33 @@ impl Member {
         if is_there(&membership, id, &addr, Some(incarnation))? {
             return self.as_change().await;
         }
-        self.enrol(Some(id), incarnation).await?;
+        match self.enrol(Some(id), incarnation).await {
+            Err(Error::Removed { id: removed, .. }) if may_return && removed == id => {
+                returning::check(self, id, &addr, incarnation).await?;
+            }
+            enrolled => drop(enrolled?),
+        }
         self.welcome(id, &addr).await?;
         let node = MemberNode::new(addr.clone(), incarnation);
-        let _turn = self.turn_to_change().await?;
-        let response = self.raft().add_learner(id, node, false).await;
-        let response = response.map_err(|error| self.write_error(error, "adding the learner"))?;
+        let add = ChangeMembers::AddNodes([(id, node)].into());
+        let change = VoterChange::begin(self).await?;
+        let added = change.add_learner(add).await?;
         tracing::info!(id, addr, "added a learner");
-        self.committed(response).await
+        Ok(added)
     }
 
-    pub(crate) async fn add_voter_as_leader(
-        &self,
-        id: MemberId,
-        addr: String,
-    ) -> Result<MembershipChange, Error> {
-        self.add_learner_as_leader(id, addr).await?;
-        self.promote_as_leader(id).await
-    }
-
-    pub(crate) async fn promote_as_leader(&self, id: MemberId) -> Result<MembershipChange, Error> {
+    async fn promote_as_leader(&self, id: MemberId) -> Result<ForwardReply, Error> {
         let membership = self.membership_with(id).await?;
-        if membership.voter_ids().any(|voter| voter == id) {
-            return self.as_change().await;
+        if !membership.voter_ids().any(|voter| voter == id) {
+            // Before its turn: a learner that has died must not hold up its own removal.
+            self.wait_for_learner(id).await?;
+            let wanted = membership.voter_ids().chain([id]).collect();
+            self.fit_to_vote(&membership, &wanted).await?;
         }
-        // Before its turn: a learner that has died must not hold up its own removal.
-        self.wait_for_learner(id).await?;
-        let voters: BTreeSet<_> = membership.voter_ids().collect();
-        let wanted = voters.iter().copied().chain([id]).collect();
-        self.fit_to_vote(&voters, &wanted).await?;
-        let add = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
-        let turn = self.turn_to_change().await?;
-        let change = self
-            .replace_voters(&turn, add, true, "adding the voter")
-            .await?;
-        tracing::info!(id, "added a voter");
-        Ok(change)
-    }
-
-    /// Makes exactly these members the voters. With `retain`, the others become learners, otherwise they leave
-    /// the group.
-    ///
-    /// If this member is not among them, it hands leadership over instead, and the next leader makes the
-    /// change.
-    pub(crate) async fn change_voters_as_leader(
-        &self,
-        turn: &Turn<'_>,
-        ids: BTreeSet<MemberId>,
-        retain: bool,
-    ) -> Result<ForwardReply, Error> {
-        if ids.is_empty() {
-            return Err(Error::EmptyMembership);
-        }
-        let (_, membership) = self.current_membership().await?;
-        let unknown: Vec<_> = ids
-            .iter()
-            .copied()
-            .filter(|id| membership.get_node(id).is_none())
-            .collect();
-        if !unknown.is_empty() {
-            return Err(Error::NotMembers { ids: unknown });
-        }
-        let voters: BTreeSet<_> = membership.voter_ids().collect();
-        self.fit_to_vote(&voters, &ids).await?;
-        self.enrol_members(&membership).await?;
-        let stays = ids.contains(&self.id());
-        let mut next = ids.clone();
-        if !stays && ids.is_disjoint(&voters) {
-            // None of them can lead yet: first they vote beside this member.
-            next.insert(self.id());
-        }
-        if stays || next != ids {
-            let replace = ChangeMembers::ReplaceAllVoters(next.clone());
-            let change = self
-                .replace_voters(turn, replace, retain, "the membership change")
-                .await?;
-            tracing::info!(voters = ?next, "changed the membership");
-            if stays {
-                return Ok(ForwardReply::Membership(change));
-            }
-        }
-        let leader = self.hand_over_among(&ids).await?;
-        Ok(ForwardReply::HandedOver(leader))
-    }
-
-    pub(crate) async fn demote_as_leader(&self, id: MemberId) -> Result<ForwardReply, Error> {
-        let turn = self.turn_to_change().await?;
-        let membership = self.membership_with(id).await?;
-        let mut voters: BTreeSet<MemberId> = membership.voter_ids().collect();
-        if voters.remove(&id) {
-            return self.change_voters_as_leader(&turn, voters, true).await;
-        }
-        self.as_change().await.map(ForwardReply::Membership)
-    }
-
-    pub(crate) async fn remove_member_as_leader(
-        &self,
-        id: MemberId,
-    ) -> Result<ForwardReply, Error> {
-        // First, or a voter that is added meanwhile would be left out, and removed too.
-        let turn = self.turn_to_change().await?;
-        let membership = self.membership_with(id).await?;
-        let mut voters: BTreeSet<MemberId> = membership.voter_ids().collect();
-        if voters.remove(&id) {
-            return self.change_voters_as_leader(&turn, voters, false).await;
-        }
-        self.enrol_members(&membership).await?;
-        let remove = ChangeMembers::RemoveNodes(BTreeSet::from([id]));
-        let change = self
-            .replace_voters(&turn, remove, false, "removing the learner")
-            .await?;
-        tracing::info!(id, "removed a learner");
-        Ok(ForwardReply::Membership(change))
+        let mut change = self.change_of(id).await?;
+        change.goal.voters.insert(id);
+        change.goal.leaving.remove(&id);
+        change.carry_out().await
     }
 
     /// Changes the membership, and gives up before the requester does.
@@ -266,11 +272,12 @@ impl Member {
         what: &str,
     ) -> Result<MembershipChange, Error> {
         let change = self.raft().change_membership(change, retain);
-        let response = tokio::time::timeout(CHANGE_TIMEOUT, change)
+        let response = self
+            .while_replicating(CHANGE_TIMEOUT, change)
             .await
-            .map_err(|_| Error::Stalled {
+            .map_err(|waited| Error::Stalled {
                 what: what.to_owned(),
-                waited_ms: CHANGE_TIMEOUT.as_millis() as u64,
+                waited_ms: waited.as_millis() as u64,
             })?
             .map_err(|error| self.write_error(error, what))?;
         self.committed(response).await

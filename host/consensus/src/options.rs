@@ -127,11 +127,11 @@ impl RaftOptions {
         }
         openraft::Config {
             cluster_name: "portolan".into(),
-            heartbeat_interval: heartbeat_ms,
+            // How long the reply to a heartbeat may take. `heartbeats.rs` sends them.
+            heartbeat_interval: heartbeat_ms.max(election_min_ms / 4 * 3),
+            enable_heartbeat: false,
             election_timeout_min: election_min_ms,
             election_timeout_max: election_max_ms,
-            // Snapshots are sent in pieces that have their own timeouts (peers/network.rs).
-            install_snapshot_timeout: 10 * 60 * 1_000,
             max_payload_entries: crate::write_gate::ROUND as u64,
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_after),
             max_in_snapshot_log_to_keep: self.log_keep,

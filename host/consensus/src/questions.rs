@@ -9,6 +9,7 @@ use portolan_store::MemberId;
 
 use crate::error::Error;
 use crate::member::{Handler, Member};
+use crate::peers::link::Link;
 use crate::peers::message::Question;
 
 /// Why a question has no answer.
@@ -19,6 +20,13 @@ pub struct AskError {
     pub id: MemberId,
     /// What went wrong.
     pub reason: String,
+}
+
+impl AskError {
+    fn new(id: MemberId, reason: impl ToString) -> Self {
+        let reason = reason.to_string();
+        Self { id, reason }
+    }
 }
 
 impl Member {
@@ -39,7 +47,7 @@ impl Member {
         self.0.handlers.write().insert(topic, handler);
     }
 
-    /// Asks another member.
+    /// Asks another member. The time that a long question or answer takes to travel does not count.
     ///
     /// # Errors
     /// When the member is not in the group, cannot be reached, or does not answer in time.
@@ -50,18 +58,31 @@ impl Member {
         question: Vec<u8>,
         timeout: Duration,
     ) -> Result<Vec<u8>, AskError> {
-        let failed = |reason: String| AskError { id, reason };
-        let node = self
-            .node_of(id)
-            .ok_or_else(|| failed("not a member of this group".into()))?;
-        let question = Question {
-            topic: topic.to_owned(),
-            body: question,
-        };
-        let link = self.0.peers.link(id, &node);
-        link.call(&question, timeout)
-            .await
-            .map_err(|error| failed(error.to_string()))
+        let (link, question) = (self.link_to(id)?, Question::new(topic, question));
+        let answer = link.call(&question, timeout).await;
+        answer.map_err(|error| AskError::new(id, error))
+    }
+
+    /// Asks another member for work that takes as long as the links need, and that it ends by itself.
+    ///
+    /// # Errors
+    /// When the member is not in the group, or has not answered anything for `timeout`.
+    pub async fn ask_patiently(
+        &self,
+        id: MemberId,
+        topic: &'static str,
+        question: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, AskError> {
+        let (link, question) = (self.link_to(id)?, Question::new(topic, question));
+        let answer = link.call_patiently(&question, timeout).await;
+        answer.map_err(|error| AskError::new(id, error))
+    }
+
+    fn link_to(&self, id: MemberId) -> Result<Arc<Link>, AskError> {
+        let node = self.node_of(id);
+        let node = node.ok_or_else(|| AskError::new(id, "not a member of this group"))?;
+        Ok(self.0.peers.link(id, &node))
     }
 
     pub(crate) async fn answer(&self, question: Question) -> Result<Vec<u8>, Error> {

@@ -1,7 +1,9 @@
-//! The roll: every id that was ever given, and to which data directory. An id is never given twice.
+//! The roll: every id that was ever given, and to which data directory. An id is never given to another one.
 //!
 //! Raft counts votes by id. An empty directory that starts with the id of a former voter would be counted
 //! as if it remembered what that voter had promised.
+
+use std::collections::BTreeSet;
 
 use futures_util::future::BoxFuture;
 use portolan_store::raft::Membership;
@@ -10,7 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::documents::{Document, Stored, decode, encode, stored};
 use crate::error::Error;
+use crate::features::Feature;
 use crate::member::Member;
+use crate::returning::Departure;
 use crate::standing::addresses;
 
 const PREFIX: &str = "members/";
@@ -24,6 +28,9 @@ struct Holder {
     /// member was removed; a member that is not admitted yet may still be added.
     #[serde(default)]
     admitted: bool,
+    /// What the leader knew of the member when it began to remove it. Of feature level 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    departure: Option<Departure>,
 }
 
 impl Document for Holder {}
@@ -50,7 +57,7 @@ impl Member {
                 .find(|(_, it)| it.document.incarnation == Some(incarnation));
             let present = self.effective_membership();
             if let Some((id, holder)) = given {
-                // A removed member never returns: whoever has applied its removal refuses what it sends.
+                // Only an operator brings a removed member back ([`crate::returning`]).
                 if holder.document.admitted && !self.store().has_member(*id) {
                     return Err(Error::Removed {
                         id: *id,
@@ -69,6 +76,7 @@ impl Member {
             let holder = Holder {
                 incarnation: Some(incarnation),
                 admitted: false,
+                departure: None,
             };
             match self.give(id, holder, Revision::ZERO).await {
                 // Another request took the id first.
@@ -79,18 +87,24 @@ impl Member {
     }
 
     /// Records that these are members, and adds those that are not on the roll yet: a founder, and members
-    /// from before there was a roll. Must run before any member is removed.
-    pub(crate) async fn enrol_members(&self, membership: &Membership) -> Result<(), Error> {
+    /// from before there was a roll. Must run before the members in `leaving` are removed.
+    pub(crate) async fn enrol_members(
+        &self,
+        membership: &Membership,
+        leaving: &BTreeSet<MemberId>,
+    ) -> Result<(), Error> {
         let roll = self.roll().await?;
         for (id, node) in membership.nodes() {
             let known = roll.iter().find(|(known, _)| known == id);
             let known = known.map(|(_, known)| known);
-            if known.is_some_and(|known| known.document.admitted) {
+            let departs = leaving.contains(id) && self.has_feature(Feature::StoredVoterChange);
+            if !departs && known.is_some_and(|known| known.document.admitted) {
                 continue;
             }
             let holder = Holder {
                 incarnation: known.map_or(node.incarnation, |known| known.document.incarnation),
                 admitted: true,
+                departure: departs.then(|| Departure::of(self, *id, node)),
             };
             let expected = known.map_or(Revision::ZERO, |known| known.modified);
             match self.give(*id, holder, expected).await {
@@ -114,6 +128,13 @@ impl Member {
         });
         // Once more: it may have been added between the two.
         admitted && !self.store().has_member(id)
+    }
+
+    /// What the leader knew of a removed member; none if an older release has removed it.
+    pub(crate) async fn departure_of(&self, id: MemberId) -> Result<Option<Departure>, Error> {
+        let roll = self.roll().await?;
+        let holder = roll.into_iter().find(|(known, _)| *known == id);
+        Ok(holder.and_then(|(_, holder)| holder.document.departure))
     }
 
     /// Boxed, like [`Member::roll`]: the leader calls itself while it changes the membership.

@@ -42,16 +42,19 @@ impl RoundTrips {
     }
 }
 
-/// Measures while this member leads.
+/// Measures while this member leads, and records what is committed.
 pub(crate) async fn measure(member: WeakMember) {
     while let Some(member) = member.upgrade().filter(|member| !member.is_stopping()) {
         if member.leadership().borrow().is_self {
+            let committed = member.store().applied().0.map_or(0, |id| id.index);
+            member.0.commit_times.record(committed, Instant::now());
             tokio::select! {
                 () = member.ask_all() => {}
                 () = member.stopped() => return,
             }
         } else {
             member.0.round_trips.0.lock().clear();
+            member.0.commit_times.clear();
         }
         drop(member);
         tokio::time::sleep(INTERVAL).await;
@@ -67,7 +70,8 @@ impl Member {
             let (id, link) = (*id, self.0.peers.link(*id, node));
             async move {
                 let began = Instant::now();
-                if link.hello(TIMEOUT).await.is_ok() {
+                // Behind data, a round trip says nothing about the distance.
+                if link.hello(TIMEOUT).await.is_ok() && !link.is_transferring() {
                     self.0.round_trips.add(id, began.elapsed());
                 }
             }

@@ -7,10 +7,10 @@
 
 use std::time::Duration;
 
-use portolan_store::{Consistency, Incarnation, Revision, Run, Space, Txn};
+use portolan_store::{Consistency, Incarnation, MemberId, Revision, Run, Space, Txn};
 use serde::{Deserialize, Serialize};
 
-use crate::documents::{Document, DocumentError, Documents, encode};
+use crate::documents::{Document, DocumentError, Documents, decode, encode};
 use crate::error::StartError;
 use crate::member::{Member, WeakMember};
 
@@ -69,4 +69,11 @@ async fn tell(member: &Member, run: Run) -> Result<bool, DocumentError> {
             .guard(Space::System, key.as_str(), guard)
             .put(Space::System, key, document);
     documents.commit(txn).await.map(|_| true)
+}
+
+/// The last run of a member with this data directory, as of what `member` has applied.
+pub(crate) fn last_of(member: &Member, id: MemberId, incarnation: Incarnation) -> Option<Run> {
+    let key = format!("runs/{id}");
+    let last: LastRun = decode(&key, &member.peek(Space::System, &key)?.value).ok()?;
+    (last.incarnation == incarnation).then_some(last.run)
 }

@@ -1,7 +1,7 @@
 //! This member's standing in its group: whether it may vote, was removed, or is mistaken for another
 //! member.
 
-use portolan_store::raft::Membership;
+use portolan_store::raft::{LogId, Membership};
 use portolan_store::{ClusterId, MemberId};
 
 use crate::error::Error;
@@ -23,12 +23,13 @@ impl Member {
         strangers.chain(self.group().mistaken_for()).collect()
     }
 
-    /// Whether the last membership in this member's log has it, with this data directory, as a voter.
+    /// Whether the last membership in this member's log has it, with this data directory. A learner votes when it is
+    /// asked: the candidate may have the entry that makes it a voter, and need its vote.
     ///
     /// The entry in the log is enough. If it had to be applied first, members that lost power together
     /// right after a change could never elect the leader that commits it.
     pub(crate) fn may_vote(&self) -> bool {
-        has_vote(&self.effective_membership(), self.group())
+        is_taken_in(&self.effective_membership(), self.group())
     }
 
     /// Tells a removed member that it was removed, if the group continues without it.
@@ -51,6 +52,22 @@ impl Member {
             id: caller,
             members: addresses(&self.effective_membership()),
         })
+    }
+
+    /// Whether a removed member may have been added again, by entries that this one has not applied. Refusing the
+    /// leader, or the candidate that alone could lead, would keep this one behind for ever.
+    ///
+    /// `claimed` is how far the caller says that its log goes. That counts only while this member has no leader.
+    pub(crate) fn may_have_returned(
+        &self,
+        caller: MemberId,
+        claimed: impl FnOnce() -> Option<LogId>,
+    ) -> bool {
+        let leadership = *self.0.leadership.borrow();
+        if leadership.leader == Some(caller) || self.node_of(caller).is_some() {
+            return true;
+        }
+        !leadership.is_self && !self.hears_leader(SILENCE) && claimed() > self.0.log.last()
     }
 
     /// The error for requests if the group continues without this member; none while it belongs to the
@@ -100,13 +117,15 @@ impl Member {
     }
 }
 
-/// Whether the membership has this data directory as a voter, and the group knows where it runs.
-pub(crate) fn has_vote(membership: &Membership, group: &Group) -> bool {
+/// Whether the membership has this data directory, and the group knows where it runs.
+fn is_taken_in(membership: &Membership, group: &Group) -> bool {
     let node = membership.get_node(&group.id);
-    let is_this = node.is_some_and(|node| node.is(group.incarnation()));
-    is_this
-        && membership.voter_ids().any(|voter| voter == group.id)
-        && group.unknown_here().is_none()
+    node.is_some_and(|node| node.is(group.incarnation())) && group.unknown_here().is_none()
+}
+
+/// Whether this member is taken in as a voter, and so may stand for election.
+pub(crate) fn has_vote(membership: &Membership, group: &Group) -> bool {
+    is_taken_in(membership, group) && membership.voter_ids().any(|voter| voter == group.id)
 }
 
 pub(crate) fn addresses(membership: &Membership) -> Vec<String> {

@@ -13,6 +13,8 @@ use portolan_store::{
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::admission;
+use crate::commit_times::CommitTimes;
 use crate::confirmed;
 use crate::data_dir::{DataDir, MemberFile};
 use crate::disk::{self, Directories};
@@ -22,6 +24,7 @@ use crate::features;
 use crate::forward;
 use crate::founding::found_in;
 use crate::group::Group;
+use crate::heartbeats;
 use crate::invitation;
 use crate::join;
 use crate::log::{Location, LogStore};
@@ -31,6 +34,7 @@ use crate::observe;
 use crate::options::{Options, StartMode};
 use crate::peers::network::Peers;
 use crate::read_gate::ReadGate;
+use crate::returning;
 use crate::round_trips::{self, RoundTrips};
 use crate::runs;
 use crate::standing::has_vote;
@@ -38,6 +42,7 @@ use crate::strangers::Strangers;
 use crate::telemetry::Telemetry;
 use crate::tls::upkeep;
 use crate::versions::Versions;
+use crate::voter_change;
 use crate::workers::Workers;
 use crate::write_gate::WriteGate;
 
@@ -111,7 +116,7 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
         StartError::io("start the checkpoint thread of", group.dir.state()),
     )?;
 
-    let peers = Peers::new(group.clone(), telemetry.clone());
+    let peers = Peers::new(group.clone(), &options.raft, telemetry.clone());
     let machine = StateMachine::new(store.clone(), checkpointer.clone());
     let raft = Raft::new(group.id, config, peers.clone(), log.clone(), machine)
         .await
@@ -149,6 +154,7 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
         changing: tokio::sync::Mutex::default(),
         telemetry: telemetry.clone(),
         round_trips: RoundTrips::default(),
+        commit_times: CommitTimes::default(),
         strangers: Strangers::new(),
         handlers: RwLock::default(),
         heard_leader: Mutex::default(),
@@ -163,12 +169,15 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
     let member = Member(Arc::new(inner));
     member.answer_confirmed();
     member.answer_run();
+    admission::answer(&member);
+    returning::answer(&member);
 
     tokio::spawn(observe::report_end(
         raft.clone(),
         checkpointer,
         member.downgrade(),
     ));
+    tokio::spawn(heartbeats::run(raft.clone(), member.timing()));
     tokio::spawn(observe::follow_leadership(
         raft,
         group.clone(),
@@ -186,6 +195,7 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
     tokio::spawn(runs::report(member.downgrade(), run));
     tokio::spawn(confirmed::follow(member.downgrade()));
     tokio::spawn(features::follow(member.downgrade()));
+    tokio::spawn(voter_change::follow(member.downgrade()));
     tokio::spawn(forward::run_read_gate(member.downgrade(), gate_inbox));
     tokio::spawn(round_trips::measure(member.downgrade()));
     if let Some(old) = old_address {

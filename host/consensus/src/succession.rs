@@ -9,6 +9,7 @@ use portolan_store::MemberId;
 use tokio::time::sleep_until;
 
 use crate::member::Member;
+use crate::standing::has_vote;
 
 impl Member {
     /// Stands for election if `caller`, whose connection has ended, leads and is not heard again.
@@ -20,7 +21,10 @@ impl Member {
         };
         let turn = sleep_until(heard + turn(self.id(), &self.voters(), caller, self.timing()));
         let waited = self.0.stop.run_until_cancelled(turn).await;
-        if waited.is_some() && known() == before && self.may_vote() {
+        if waited.is_some()
+            && known() == before
+            && has_vote(&self.effective_membership(), self.group())
+        {
             // An error means that the core has ended, which is reported elsewhere.
             let _ = self.raft().trigger().elect(true).await;
         }

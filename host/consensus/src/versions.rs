@@ -4,16 +4,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The feature levels, from 1 on: the first release that has each.
-pub const FEATURES: &[&str] = &[
-    // All that members have read since the first release.
-    "0.1.0", // `Feature::ClusterSafety`.
-    "0.2.0",
-];
+/// The feature levels, from 1 on: the first release that has each. [`crate::Feature`] says what they bring.
+pub const FEATURES: &[&str] = &["0.1.0", "0.2.0"];
 
 /// The oldest and the newest protocol between members that this daemon speaks. The newest one of a release is
-/// still spoken by the next release.
-const PROTOCOLS: (u8, u8) = (1, 1);
+/// still spoken by the next release. Protocol 2 has the messages of protocol 1, and sends long ones in fragments.
+const PROTOCOLS: (u8, u8) = (1, 2);
 
 /// What a member tells others about its version.
 ///

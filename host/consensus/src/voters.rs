@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use openraft::Instant;
 use portolan_store::MemberId;
+use portolan_store::raft::Membership;
 
 use crate::error::Error;
 use crate::member::Member;
 
-/// A new voter may lack at most this many entries: a moment's writes.
-const MAX_LAG: u64 = 1_000;
 /// How long members may take to answer and to catch up before a change is refused.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// How long a learner may take to catch up in one attempt; the requester tries again.
@@ -26,12 +25,8 @@ struct Progress {
     is_there: bool,
     /// How many entries it lacks.
     lag: u64,
-}
-
-impl Progress {
-    fn is_fit(self) -> bool {
-        self.is_there && self.lag <= MAX_LAG
-    }
+    /// The last entry that it has.
+    has: u64,
 }
 
 impl Member {
@@ -39,15 +34,17 @@ impl Member {
     /// prevents it.
     pub(crate) async fn fit_to_vote(
         &self,
-        present: &BTreeSet<MemberId>,
+        present: &Membership,
         wanted: &BTreeSet<MemberId>,
     ) -> Result<(), Error> {
+        let present = &present.voter_ids().collect();
+        let committed = self.store().applied().0.map_or(0, |id| id.index);
         // Earlier answers do not count: the member may be gone, and a change that cannot be confirmed
         // cannot be undone.
         let asked = tokio::time::Instant::now();
         loop {
             let known = self.progress(asked.elapsed());
-            let Some((id, progress)) = in_the_way(present, wanted, &known) else {
+            let Some((id, progress)) = in_the_way(present, wanted, &known, committed) else {
                 return Ok(());
             };
             if asked.elapsed() > PATIENCE {
@@ -123,14 +120,17 @@ impl Member {
         let progress_of = |id: &MemberId| {
             let itself = *id == self.id();
             let heard = heard.get(id).copied().flatten().map(|at| at.elapsed());
-            let has = replicated.get(id).copied().flatten().map(|id| id.index);
+            let has = replicated.get(id).copied().flatten();
+            let has = if itself {
+                last
+            } else {
+                has.map_or(0, |id| id.index)
+            };
             Progress {
                 heard: if itself { Some(Duration::ZERO) } else { heard },
                 is_there: itself || heard.is_some_and(|ago| ago < within),
-                lag: match itself {
-                    true => 0,
-                    false => has.map_or(last, |has| last.saturating_sub(has)),
-                },
+                lag: last.saturating_sub(has),
+                has,
             }
         };
         let membership = metrics.membership_config.membership();
@@ -140,20 +140,25 @@ impl Member {
 }
 
 /// The first member that would keep the change from being committed, or `wanted` from committing anything
-/// after it: a new one that is not fit, or one that is down and leaves the others without a majority.
+/// after it: a new one that is down or lacks an entry up to `committed`, or one that is down and leaves the others
+/// without a majority.
+///
+/// So a new voter has the entry that added it, without which it would take part in no election.
 fn in_the_way(
     present: &BTreeSet<MemberId>,
     wanted: &BTreeSet<MemberId>,
     known: &BTreeMap<MemberId, Progress>,
+    committed: u64,
 ) -> Option<(MemberId, Progress)> {
     const NEVER: Progress = Progress {
         heard: None,
         is_there: false,
         lag: 0,
+        has: 0,
     };
     let progress_of = |id: &MemberId| (*id, known.get(id).copied().unwrap_or(NEVER));
     let mut added = wanted.difference(present).map(progress_of);
-    if let Some(unfit) = added.find(|(_, progress)| !progress.is_fit()) {
+    if let Some(unfit) = added.find(|(_, it)| !it.is_there || it.has < committed) {
         return Some(unfit);
     }
     // Both sets of voters must confirm a change.
@@ -172,26 +177,30 @@ fn in_the_way(
 mod tests {
     use super::*;
 
+    const COMMITTED: u64 = 7;
     const FIT: Progress = Progress {
         heard: Some(Duration::from_millis(100)),
         is_there: true,
         lag: 3,
+        has: COMMITTED,
     };
     const GONE: Progress = Progress {
         heard: Some(Duration::from_secs(40)),
         is_there: false,
         lag: 3,
+        has: COMMITTED,
     };
     const BEHIND: Progress = Progress {
         heard: Some(Duration::from_millis(100)),
         is_there: true,
-        lag: 100_000,
+        lag: 4,
+        has: COMMITTED - 1,
     };
 
     fn stops(present: &[MemberId], wanted: &[MemberId], known: &[Progress]) -> Option<MemberId> {
         let known = (1..).zip(known.iter().copied()).collect();
         let set = |ids: &[MemberId]| ids.iter().copied().collect();
-        in_the_way(&set(present), &set(wanted), &known).map(|(id, _)| id)
+        in_the_way(&set(present), &set(wanted), &known, COMMITTED).map(|(id, _)| id)
     }
 
     #[test]

@@ -3,6 +3,8 @@
 //! A round costs an fsync on every member and a message to each, however many entries it has. So writes that arrive
 //! during a round wait for the next one, and go to the Raft core together. A write that comes alone does not wait.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -18,10 +20,22 @@ pub(crate) const ROUND: usize = 1_024;
 const HOLDS_FOR: Duration = Duration::from_millis(5);
 
 type Written = Result<WriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError>>;
-type Waiter = (Command, oneshot::Sender<Written>);
+type Waiter = (Command, (oneshot::Sender<Written>, Counted));
 
 /// The queue of waiting writes.
-pub(crate) struct WriteGate(mpsc::Sender<Waiter>);
+pub(crate) struct WriteGate {
+    waiters: mpsc::Sender<Waiter>,
+    waiting_bytes: Arc<AtomicU64>,
+}
+
+/// The bytes of a write count until it has ended, whether or not its writer still waits.
+struct Counted(Arc<AtomicU64>, u64);
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.0.fetch_sub(self.1, Ordering::Relaxed);
+    }
+}
 
 impl WriteGate {
     /// Passes writes to this core, until the gate is dropped.
@@ -36,13 +50,24 @@ impl WriteGate {
                 }
             }
         });
-        Self(waiters)
+        Self {
+            waiters,
+            waiting_bytes: Arc::default(),
+        }
+    }
+
+    /// The size of the writes that are not committed yet.
+    pub(crate) fn waiting_bytes(&self) -> u64 {
+        self.waiting_bytes.load(Ordering::Relaxed)
     }
 
     /// Returns when the command is committed and applied.
     pub(crate) async fn write(&self, command: Command) -> Written {
         let (reply, answer) = oneshot::channel();
-        let sent = self.0.send((command, reply)).await;
+        let bytes = command.0.bytes();
+        self.waiting_bytes.fetch_add(bytes, Ordering::Relaxed);
+        let counted = Counted(self.waiting_bytes.clone(), bytes);
+        let sent = self.waiters.send((command, (reply, counted))).await;
         sent.map_err(|_| Fatal::Stopped)?;
         answer.await.map_err(|_| Fatal::Stopped)?
     }
@@ -54,12 +79,12 @@ async fn round(raft: Raft, waiters: Vec<Waiter>) {
     let mut replies = replies.into_iter();
     if let Ok(mut results) = raft.client_write_many(commands).await {
         while let Some(Ok(result)) = results.next().await
-            && let Some(reply) = replies.next()
+            && let Some((reply, _)) = replies.next()
         {
             let _ = reply.send(result.map_err(RaftError::APIError));
         }
     }
-    for reply in replies {
+    for (reply, _) in replies {
         // The core has ended. Unlike the results, any call says why.
         let fatal = raft.is_initialized().await.err().unwrap_or(Fatal::Stopped);
         let _ = reply.send(Err(fatal.into()));

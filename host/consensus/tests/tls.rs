@@ -216,11 +216,14 @@ async fn a_removed_member_learns_that_and_nothing_else() {
     assert!(addresses.contains(first.member.advertise()), "{addresses}");
     let held = back.member.get(Space::User, "k", Consistency::Stale).await;
     assert_eq!(held, Ok(None));
-    // Nor does the group take the directory back.
-    let again = first
-        .member
-        .add_learner(2, back.member.advertise().to_owned());
-    assert!(matches!(again.await, Err(Error::Removed { id: 2, .. })));
+    // Only an operator takes it back.
+    let addr = back.member.advertise().to_owned();
+    first.member.add_learner(2, addr).await.unwrap();
+    eventually("it reads again", async || {
+        let read = back.member.get(Space::User, "k", Consistency::Linearizable);
+        read.await.map_err(|error| error.to_string())
+    })
+    .await;
     back.stop().await;
     first.stop().await;
 }

@@ -21,9 +21,9 @@ use crate::trust::{PluginTrust, TrustMode};
 
 const PART: &str = "plugin-part";
 const KEEP: &str = "plugin-keep";
-/// The time limit for a part, also between distant members.
+/// How long a member may take to begin a part. Sending it takes what the link needs.
 const PART_WITHIN: Duration = Duration::from_secs(10);
-/// The time limit for another member to get a whole component.
+/// How long a member that is getting a component may be silent.
 const KEEP_WITHIN: Duration = Duration::from_secs(25);
 
 /// Asks for a part of a component.
@@ -232,7 +232,9 @@ impl PluginTrust {
     pub(crate) async fn spread(&self, digest: Digest, signature: Option<String>) -> Vec<Holder> {
         let question = serde_json::to_vec(&Keep { digest, signature }).unwrap_or_default();
         let asked = others(&self.member).into_iter().map(|id| {
-            let answer = self.member.ask(id, KEEP, question.clone(), KEEP_WITHIN);
+            let answer = self
+                .member
+                .ask_patiently(id, KEEP, question.clone(), KEEP_WITHIN);
             async move {
                 let missing = match answer.await {
                     Ok(answer) => serde_json::from_slice(&answer)

@@ -23,6 +23,7 @@ impl From<StoreError> for ApiError {
             StoreError::NoLeader { .. } | StoreError::NotLeader { .. } => {
                 (StatusCode::SERVICE_UNAVAILABLE, "no_leader")
             }
+            StoreError::LinkTooSlow { .. } => (StatusCode::SERVICE_UNAVAILABLE, "link_too_slow"),
             StoreError::ShuttingDown => (StatusCode::SERVICE_UNAVAILABLE, "shutting_down"),
             StoreError::UnknownOutcome { .. } | StoreError::Interrupted { .. } => {
                 (StatusCode::GATEWAY_TIMEOUT, "unknown_outcome")

@@ -69,11 +69,16 @@ pub(crate) struct StoredPayload(pub Payload);
 impl StoredPayload {
     /// About how many bytes it holds in memory, for the log's cache.
     pub(crate) fn size(&self) -> u64 {
-        const OVERHEAD: u64 = 128;
-        match &self.0 {
-            Payload::Normal(command) => OVERHEAD + command.0.bytes(),
-            Payload::Blank | Payload::Membership(_) => OVERHEAD,
-        }
+        payload_bytes(&self.0)
+    }
+}
+
+/// About how many bytes an entry with this payload takes.
+pub(crate) fn payload_bytes(payload: &Payload) -> u64 {
+    const OVERHEAD: u64 = 128;
+    match payload {
+        Payload::Normal(command) => OVERHEAD + command.0.bytes(),
+        Payload::Blank | Payload::Membership(_) => OVERHEAD,
     }
 }
 

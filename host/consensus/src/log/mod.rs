@@ -12,6 +12,7 @@ mod open;
 mod store;
 mod tail;
 
+pub(crate) use codec::payload_bytes;
 pub(crate) use inventory::InventoryWriter;
 pub(crate) use open::Location;
 pub(crate) use store::LogStore;

@@ -1,12 +1,11 @@
-//! Frames: `length u32, crc32 u32, id u64, kind u8, protocol u8, direction u8, 0` (big endian), then the
+//! Frames: `length u32, crc32 u32, id u64, kind u8, protocol u8, direction u8, part u8` (big endian), then the
 //! body in postcard. The length is that of the body, and the checksum is of all that follows it. This never changes:
 //! members of any two releases can read one another's frames.
 
 use std::io;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
-use tokio::sync::mpsc;
+use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// The protocol of the frames with which two members agree on one.
 pub(crate) const NOT_AGREED: u8 = 0;
@@ -14,15 +13,27 @@ const HEADER: usize = 20;
 /// Where the part of a frame begins that its checksum covers.
 const CHECKED: usize = 8;
 /// Far above any real message; a longer frame does not belong to this protocol.
-const MAX_BODY: usize = 256 << 20;
-/// How much is read or written at once.
-const BUFFER: usize = 64 << 10;
+pub(super) const MAX_BODY: usize = 256 << 20;
 
 /// Whether a frame is a request or a reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Direction {
     Request,
     Reply,
+}
+
+/// Which part of a message a frame has ([`super::wire`]). Protocol 1 only has whole ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Part {
+    Whole = 0,
+    /// A fragment, and more follow under the same id.
+    More = 1,
+    /// The last fragment.
+    Last = 2,
+    /// No more fragments follow, and those before are void.
+    Abandoned = 3,
+    /// The id says how many more fragments have arrived.
+    Receipt = 4,
 }
 
 /// One frame.
@@ -35,6 +46,7 @@ pub(crate) struct Frame {
     /// The protocol that the two members have agreed on, or [`NOT_AGREED`].
     pub protocol: u8,
     pub direction: Direction,
+    pub part: Part,
     pub body: Bytes,
 }
 
@@ -51,7 +63,7 @@ impl Frame {
             Direction::Request => 0,
             Direction::Reply => 1,
         });
-        bytes.put_u8(0);
+        bytes.put_u8(self.part as u8);
         bytes.put_slice(&self.body);
         let crc = crc32fast::hash(&bytes[CHECKED..]);
         bytes[CHECKED - 4..CHECKED].copy_from_slice(&crc.to_be_bytes());
@@ -71,7 +83,7 @@ impl Frame {
             take_u32(&mut fields),
             take_u64(&mut fields),
         );
-        let [kind, protocol, direction, _] = [fields[0], fields[1], fields[2], fields[3]];
+        let [kind, protocol, direction, part] = [fields[0], fields[1], fields[2], fields[3]];
         if length as usize > MAX_BODY {
             return Err(invalid(format!("a frame of {length} bytes")));
         }
@@ -79,6 +91,14 @@ impl Frame {
             0 => Direction::Request,
             1 => Direction::Reply,
             other => return Err(invalid(format!("a frame of direction {other}"))),
+        };
+        let part = match part {
+            0 => Part::Whole,
+            1 => Part::More,
+            2 => Part::Last,
+            3 => Part::Abandoned,
+            4 => Part::Receipt,
+            other => return Err(invalid(format!("a frame of part {other}"))),
         };
         let mut body = BytesMut::zeroed(length as usize);
         io.read_exact(&mut body).await?;
@@ -93,6 +113,7 @@ impl Frame {
             kind,
             protocol,
             direction,
+            part,
             body: body.freeze(),
         }))
     }
@@ -106,29 +127,8 @@ fn take_u64(bytes: &mut &[u8]) -> u64 {
     bytes::Buf::get_u64(bytes)
 }
 
-fn invalid(reason: String) -> io::Error {
+pub(super) fn invalid(reason: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
-}
-
-/// A buffer to read frames from. Most frames arrive whole: one system call reads them, not one for each part.
-pub(crate) fn buffered<R: AsyncRead>(io: R) -> BufReader<R> {
-    BufReader::with_capacity(BUFFER, io)
-}
-
-/// Writes queued frames until all senders are gone. Frames that are queued together are flushed together.
-pub(crate) async fn write_queue(
-    io: impl AsyncWrite + Unpin,
-    mut queue: mpsc::Receiver<Bytes>,
-) -> io::Result<()> {
-    let mut io = BufWriter::with_capacity(BUFFER, io);
-    while let Some(frame) = queue.recv().await {
-        io.write_all(&frame).await?;
-        while let Ok(frame) = queue.try_recv() {
-            io.write_all(&frame).await?;
-        }
-        io.flush().await?;
-    }
-    io.shutdown().await
 }
 
 #[cfg(test)]
@@ -141,6 +141,7 @@ mod tests {
             kind: 3,
             protocol: 1,
             direction: Direction::Reply,
+            part: Part::Whole,
             body: Bytes::from_static(b"body"),
         }
     }
@@ -152,6 +153,17 @@ mod tests {
         assert_eq!(Frame::read(&mut reader).await.unwrap(), Some(frame()));
         assert_eq!(Frame::read(&mut reader).await.unwrap(), Some(frame()));
         assert_eq!(Frame::read(&mut reader).await.unwrap(), None);
+    }
+
+    #[tokio::test]
+    async fn the_parts_keep_their_numbers() {
+        use Part::*;
+        for (number, part) in (0..).zip([Whole, More, Last, Abandoned, Receipt]) {
+            let frame = Frame { part, ..frame() };
+            let bytes = frame.encode();
+            assert_eq!(bytes[HEADER - 1], number);
+            assert_eq!(Frame::read(&mut &bytes[..]).await.unwrap(), Some(frame));
+        }
     }
 
     #[tokio::test]

@@ -21,7 +21,7 @@ use portolan_store::{
 };
 
 use super::answer::{decode, encode};
-use super::frame::{Direction, Frame, NOT_AGREED};
+use super::frame::{Direction, Frame, NOT_AGREED, Part};
 use super::message::*;
 use crate::error::Error;
 use crate::membership_change::MembershipChange;
@@ -50,6 +50,7 @@ fn sample<M: Message>(
             _ => Versions::default().protocols.1,
         },
         direction,
+        part: Part::Whole,
         body,
     };
     Sample { name, frame, again }

@@ -1,26 +1,20 @@
 //! The client side: one connection to a member, opened when it is first needed and reopened after it broke.
 
-use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::{BoxFuture, select_ok};
 use parking_lot::Mutex;
 use portolan_store::{Incarnation, MemberId};
-use portolan_tls::{MemberName, MemberTls};
-use tokio::io::{AsyncRead, AsyncWrite};
+use portolan_tls::MemberName;
 use tokio::runtime::Handle;
-use tokio::sync::{mpsc, oneshot};
-use tokio::task::AbortHandle;
 
-use super::answer;
+use super::connection::Connection;
 use super::dial;
-use super::frame::{Direction, Frame, NOT_AGREED, buffered, write_queue};
 use super::message::{Caller, Hello, HelloReply, Message};
 use super::place::Place;
+use super::window::Rate;
 use crate::error::Error;
 use crate::group::Group;
 use crate::telemetry::Telemetry;
@@ -29,10 +23,10 @@ use crate::within::within;
 
 /// A member that does not accept a connection within this time counts as down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// After a request has timed out, a connection that has been silent for this long is closed.
-const SILENCE: Duration = Duration::from_secs(1);
-/// Frames that wait for the socket; further requests wait for room.
-const QUEUE: usize = 256;
+/// A connection is not given up for a shorter silence.
+const MIN_SILENCE: Duration = Duration::from_secs(1);
+/// The longest that a member may work on a request while it answers others.
+const LONGEST_WORK: Duration = Duration::from_secs(30 * 60);
 
 /// Why a request has no reply.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -56,12 +50,16 @@ pub(crate) struct Link {
     place: Mutex<Place>,
     /// Which member is expected there, and how this one introduces itself.
     hello: Hello,
-    connection: tokio::sync::Mutex<Option<Arc<Connection>>>,
+    connection: Mutex<Option<Arc<Connection>>>,
+    /// Held by the request that opens a connection.
+    opening: tokio::sync::Mutex<()>,
     /// Why the member there refuses this one, or is not the expected one.
     refusal: Mutex<Option<String>>,
     /// This member's certificate; without one, the link is in clear.
     tls: Option<Tls>,
     telemetry: Option<Arc<Telemetry>>,
+    /// How long its connection may be silent while requests time out.
+    silence: Duration,
     /// Where its connections run, whoever uses it first; none for the caller's runtime.
     pub(super) runtime: Option<Handle>,
 }
@@ -72,10 +70,12 @@ impl Link {
         Self {
             place: Mutex::new(Place::new(addr.into())),
             hello: Hello::default(),
-            connection: tokio::sync::Mutex::default(),
+            connection: Mutex::default(),
+            opening: tokio::sync::Mutex::default(),
             refusal: Mutex::default(),
             tls: None,
             telemetry: None,
+            silence: MIN_SILENCE,
             runtime: None,
         }
     }
@@ -101,6 +101,13 @@ impl Link {
         self
     }
 
+    /// Keeps a connection through a silence of this length.
+    #[must_use]
+    pub(crate) fn tolerating(mut self, silence: Duration) -> Self {
+        self.silence = silence.max(MIN_SILENCE);
+        self
+    }
+
     /// Counts its requests in the metrics.
     #[must_use]
     pub(crate) fn measured(mut self, telemetry: Arc<Telemetry>) -> Self {
@@ -118,7 +125,53 @@ impl Link {
         self.refusal.lock().clone()
     }
 
-    /// Sends a request and waits for the reply.
+    /// How fast data has reached the member lately; none if none was sent.
+    pub(crate) fn rate(&self) -> Option<Rate> {
+        self.usable()?.wire.rate()
+    }
+
+    /// Whether a long message is on its way, and has not stalled.
+    pub(crate) fn is_transferring(&self) -> bool {
+        self.usable().is_some_and(|it| it.wire.is_transferring())
+    }
+
+    /// Sends so many bytes without a meaning, for [`Link::rate`]. The caller stops waiting when it knows enough.
+    pub(crate) async fn measure(&self, bytes: usize) {
+        let deadline = tokio::time::Instant::now() + CONNECT_TIMEOUT;
+        if let Ok(connection) = self.connect(deadline).await {
+            connection.pad(bytes, deadline).await;
+        }
+    }
+
+    /// As [`Link::call`], for a request whose work has no fixed duration, and which the member ends by itself. Waits
+    /// until the member has not answered anything for `timeout`.
+    pub(crate) async fn call_patiently<M: Message>(
+        &self,
+        message: &M,
+        timeout: Duration,
+    ) -> Result<M::Reply, LinkError> {
+        let started = tokio::time::Instant::now();
+        let falls_silent = async {
+            loop {
+                tokio::time::sleep(timeout / 2).await;
+                // Boxed, because every request has room for this future.
+                if Box::pin(self.hello(timeout / 2)).await.is_err() {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            reply = self.call(message, LONGEST_WORK) => reply,
+            () = falls_silent => Err(LinkError::Timeout {
+                addr: self.place.lock().known().to_owned(),
+                ms: started.elapsed().as_millis() as u64,
+            }),
+        }
+    }
+
+    /// Sends a request and waits for the reply. A long request or reply may take longer than `timeout`, as long as its
+    /// fragments keep arriving.
     pub(crate) async fn call<M: Message>(
         &self,
         message: &M,
@@ -151,22 +204,29 @@ impl Link {
             addr: self.place.lock().known().to_owned(),
             reason,
         };
+        if let Some(connection) = self.usable() {
+            return Ok(connection);
+        }
+        let by = deadline.min(tokio::time::Instant::now() + CONNECT_TIMEOUT);
         let connecting = async {
-            let mut slot = self.connection.lock().await;
-            let usable = |it: &&Arc<Connection>| it.is_open() && self.is_current(it);
-            if let Some(connection) = slot.as_ref().filter(usable) {
-                return Ok(connection.clone());
+            let _opening = self.opening.lock().await;
+            if let Some(connection) = self.usable() {
+                return Ok(connection);
             }
             let runtime = self.runtime.clone().unwrap_or_else(Handle::current);
             let connection = within(&runtime, self.open(deadline)).await?;
-            *slot = Some(connection.clone());
+            *self.connection.lock() = Some(connection.clone());
             Ok::<_, String>(connection)
         };
-        let by = deadline.min(tokio::time::Instant::now() + CONNECT_TIMEOUT);
         match tokio::time::timeout_at(by, connecting).await {
             Ok(result) => result.map_err(not_sent),
             Err(_) => Err(not_sent("no connection in time".into())),
         }
+    }
+
+    fn usable(&self) -> Option<Arc<Connection>> {
+        let connection = self.connection.lock().clone();
+        connection.filter(|it| it.is_open() && self.is_current(it))
     }
 
     /// Opens a connection where the member answers first. Boxed, because every request has room for this future.
@@ -205,10 +265,8 @@ impl Link {
                 .then(|| format!("what answers there has no certificate of this group: {error}"));
             (error.to_string(), refusal)
         })?;
-        match connection.call(&self.hello, deadline).await {
-            Ok(reply) => {
-                let HelloReply { id, protocol, .. } = reply;
-                connection.protocol.store(protocol, Ordering::Relaxed);
+        match connection.greet(&self.hello, deadline).await {
+            Ok(HelloReply { id, protocol, .. }) => {
                 tracing::debug!(addr, id, protocol, "connected to a member");
                 Ok(connection)
             }
@@ -227,7 +285,7 @@ impl Link {
             match dial::upgrade(addr).await {
                 // The other member has stopped to speak in clear, and this one has not yet.
                 Err(error) if error.kind() == ErrorKind::Unsupported && members.is_some() => {}
-                opened => return opened.map(|io| Connection::start(io, addr, None)),
+                opened => return opened.map(|io| Connection::start(io, addr, None, self.silence)),
             }
         }
         let members = members
@@ -236,7 +294,7 @@ impl Link {
         let name = MemberName::expected(self.hello.to, &group.unwrap_or_default());
         let name = name.map_err(io::Error::other)?;
         let stream = dial::secure(addr, name, &members.client).await?;
-        Ok(Connection::start(stream, addr, Some(members)))
+        Ok(Connection::start(stream, addr, Some(members), self.silence))
     }
 
     /// Whether a connection was opened with this member's present certificate. The requests that wait on an
@@ -262,207 +320,5 @@ impl Link {
     /// The identity of the member there.
     pub(crate) async fn hello(&self, timeout: Duration) -> Result<HelloReply, LinkError> {
         self.call(&self.hello, timeout).await
-    }
-}
-
-struct Connection {
-    addr: String,
-    /// What it was opened with; none in clear.
-    tls: Option<Arc<MemberTls>>,
-    protocol: AtomicU8,
-    queue: mpsc::Sender<Bytes>,
-    /// The requests that wait for a reply, by frame id; none once the connection is closed.
-    waiting: Mutex<Option<HashMap<u64, oneshot::Sender<Frame>>>>,
-    next_id: AtomicU64,
-    heard: Mutex<Instant>,
-    reader: Mutex<Option<AbortHandle>>,
-}
-
-impl Connection {
-    fn start(
-        io: impl AsyncRead + AsyncWrite + Send + 'static,
-        addr: &str,
-        tls: Option<Arc<MemberTls>>,
-    ) -> Arc<Self> {
-        let (read, write) = tokio::io::split(io);
-        let mut read = buffered(read);
-        let (queue, outbox) = mpsc::channel(QUEUE);
-        let connection = Arc::new(Self {
-            addr: addr.to_owned(),
-            tls,
-            protocol: AtomicU8::new(NOT_AGREED),
-            queue,
-            waiting: Mutex::new(Some(HashMap::new())),
-            next_id: AtomicU64::new(0),
-            heard: Mutex::new(Instant::now()),
-            reader: Mutex::new(None),
-        });
-        tokio::spawn(write_queue(write, outbox));
-        let reader = {
-            // Weak, so that dropping the link closes its connection.
-            let connection = Arc::downgrade(&connection);
-            tokio::spawn(async move {
-                while let Ok(Some(frame)) = Frame::read(&mut read).await {
-                    let Some(connection) = connection.upgrade() else {
-                        return;
-                    };
-                    connection.deliver(frame);
-                }
-                if let Some(connection) = connection.upgrade() {
-                    connection.close();
-                }
-            })
-        };
-        *connection.reader.lock() = Some(reader.abort_handle());
-        connection
-    }
-
-    fn is_open(&self) -> bool {
-        self.waiting.lock().is_some() && !self.queue.is_closed()
-    }
-
-    fn deliver(&self, frame: Frame) {
-        *self.heard.lock() = Instant::now();
-        if frame.direction != Direction::Reply {
-            return;
-        }
-        let waiter = self
-            .waiting
-            .lock()
-            .as_mut()
-            .and_then(|waiting| waiting.remove(&frame.id));
-        if let Some(waiter) = waiter {
-            // The requester may have given up meanwhile.
-            let _ = waiter.send(frame);
-        }
-    }
-
-    /// Fails all waiting requests, and all that follow.
-    fn close(&self) {
-        *self.waiting.lock() = None;
-        if let Some(reader) = self.reader.lock().take() {
-            reader.abort();
-        }
-    }
-
-    async fn call<M: Message>(
-        &self,
-        message: &M,
-        deadline: tokio::time::Instant,
-    ) -> Result<M::Reply, LinkError> {
-        let not_sent = |reason: String| LinkError::NotSent {
-            addr: self.addr.clone(),
-            reason,
-        };
-        let mut body = postcard::to_stdvec(message).map_err(|error| not_sent(error.to_string()))?;
-        // Members that know no traces ignore what follows a message.
-        body.extend(portolan_trace::traceparent().unwrap_or_default().bytes());
-        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        let frame = Frame {
-            id,
-            kind: M::KIND,
-            protocol: self.protocol.load(Ordering::Relaxed),
-            direction: Direction::Request,
-            body: body.into(),
-        };
-        let (reply, answer) = oneshot::channel();
-        match self.waiting.lock().as_mut() {
-            Some(waiting) => drop(waiting.insert(id, reply)),
-            None => return Err(not_sent("the connection was closed".into())),
-        }
-        let _forget = Forget {
-            connection: self,
-            id,
-        };
-        let started = Instant::now();
-        let timeout = || {
-            if self.heard.lock().elapsed() > SILENCE {
-                self.close();
-            }
-            let ms = started.elapsed().as_millis() as u64;
-            LinkError::Timeout {
-                addr: self.addr.clone(),
-                ms,
-            }
-        };
-        match tokio::time::timeout_at(deadline, self.queue.send(frame.encode())).await {
-            Ok(Ok(())) => {}
-            Ok(Err(_)) => return Err(not_sent("the connection was closed".into())),
-            Err(_) => return Err(timeout()),
-        }
-        let frame = match tokio::time::timeout_at(deadline, answer).await {
-            Ok(Ok(frame)) => frame,
-            Ok(Err(_)) => {
-                return Err(LinkError::Broken {
-                    addr: self.addr.clone(),
-                });
-            }
-            Err(_) => return Err(timeout()),
-        };
-        match answer::decode(&frame.body) {
-            Some(answer) => answer.map_err(LinkError::Remote),
-            None => Err(LinkError::Broken {
-                addr: self.addr.clone(),
-            }),
-        }
-    }
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.close();
-    }
-}
-
-/// Removes a request from the waiting list, however its future ends.
-struct Forget<'a> {
-    connection: &'a Connection,
-    id: u64,
-}
-
-impl Drop for Forget<'_> {
-    fn drop(&mut self) {
-        if let Some(waiting) = self.connection.waiting.lock().as_mut() {
-            waiting.remove(&self.id);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde::{Deserialize, Serialize};
-
-    use super::*;
-    use crate::testing::start_ready;
-
-    /// A message that only the next release has.
-    #[derive(Serialize, Deserialize)]
-    struct Later;
-
-    impl Message for Later {
-        type Reply = ();
-        const KIND: u8 = 255;
-        const NAME: &'static str = "later";
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn a_message_that_only_the_next_release_has_is_refused() {
-        let data = tempfile::tempdir().unwrap();
-        let member = start_ready(data.path()).await;
-        let (here, there) = tokio::io::duplex(1 << 16);
-        let served = member.clone();
-        tokio::spawn(async move { served.serve_peer(there).await });
-        let connection = Connection::start(here, "a:1", None);
-        let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
-        let hello = Hello {
-            cluster: member.group().cluster(),
-            ..Hello::default()
-        };
-        let agreed = connection.call(&hello, deadline).await.unwrap().protocol;
-        connection.protocol.store(agreed, Ordering::Relaxed);
-        let refused = connection.call(&Later, deadline).await;
-        let unknown = Error::UnknownMessage { kind: 255 };
-        assert!(matches!(refused, Err(LinkError::Remote(error)) if error == unknown));
-        member.shutdown().await.unwrap();
     }
 }

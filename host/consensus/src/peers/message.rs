@@ -218,6 +218,13 @@ pub(crate) struct Question {
     pub body: Vec<u8>,
 }
 
+impl Question {
+    pub(crate) fn new(topic: &str, body: Vec<u8>) -> Self {
+        let topic = topic.to_owned();
+        Self { topic, body }
+    }
+}
+
 /// Asks a group to accept this member; the reply has what it needs before it is added.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Join {

@@ -14,11 +14,13 @@
 //! every member can connect ([`crate::Tls`]), they are in clear, and begin with an HTTP/1.1 upgrade at
 //! [`PEER_PATH`].
 //!
-//! [`frame`] is the wire format, [`message`] the requests and replies, [`answer`] what replies are wrapped in, [`dial`]
-//! opens connections, [`link`] is the client side, [`place`] where it dials, [`server`] the server side, [`network`]
-//! the adapter for openraft, and [`piggyback`] saves some of its messages.
+//! [`frame`] is the wire format, [`wire`] sends long frames in fragments within a [`window`], [`message`] has the
+//! requests and replies, and [`answer`] what replies are wrapped in. [`link`] is the client side, with its
+//! [`connection`], [`dial`] and [`place`]; [`server`] is the server side. [`network`] is the adapter for openraft, and
+//! [`piggyback`] saves some of its messages.
 
 pub(crate) mod answer;
+mod connection;
 pub(crate) mod dial;
 pub(crate) mod frame;
 #[cfg(test)]
@@ -29,6 +31,8 @@ pub(crate) mod network;
 mod piggyback;
 mod place;
 pub(crate) mod server;
+mod window;
+mod wire;
 
 /// The path of the upgrade.
 pub const PEER_PATH: &str = "/raft/peer";

@@ -17,7 +17,7 @@ use openraft::raft::{
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
 use parking_lot::Mutex;
-use portolan_store::raft::{Membership, TypeConfig, Vote};
+use portolan_store::raft::{Entry, LogId, Membership, TypeConfig, Vote};
 use portolan_store::{Disassembler, Image, Incarnation, MemberId, MemberNode, Snapshot};
 use tokio::runtime::Handle;
 
@@ -26,11 +26,18 @@ use super::message::{InstallSnapshot, Message, PreVote, SnapshotPiece};
 use super::piggyback::piggyback;
 use crate::error::Error;
 use crate::group::Group;
+use crate::log::payload_bytes;
+use crate::options::RaftOptions;
 use crate::telemetry::Telemetry;
 
-/// A follower's disk may stall for longer than a heartbeat; its reply is worth waiting for.
+/// For the reply to entries that have arrived. A follower's disk may stall for longer than a heartbeat.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
-/// For one piece of a snapshot, about 1 MiB.
+/// How long the entries of one message take to send, so that the first of them are not committed much later than they
+/// could be.
+const BATCH_TIME: Duration = Duration::from_secs(2);
+/// So much is sent in one message before the link is measured, and at least.
+const MIN_BATCH_BYTES: u64 = 64 << 10;
+/// For the reply to one piece of a snapshot, about 1 MiB.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
 /// For writing a whole snapshot to the other member's disk.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
@@ -43,15 +50,19 @@ type Links = HashMap<(MemberId, Option<Incarnation>), Arc<Link>>;
 pub(crate) struct Peers {
     group: Arc<Group>,
     links: Arc<Mutex<Links>>,
+    /// How long a follower waits for a silent leader. Until then, a silent connection may only be slow.
+    silence: Duration,
     runtime: Handle,
     telemetry: Arc<Telemetry>,
 }
 
 impl Peers {
-    pub(crate) fn new(group: Arc<Group>, telemetry: Arc<Telemetry>) -> Self {
+    pub(crate) fn new(group: Arc<Group>, raft: &RaftOptions, telemetry: Arc<Telemetry>) -> Self {
+        let (_, (election_ms, lease_ms)) = raft.timing();
         Self {
             group,
             links: Arc::default(),
+            silence: Duration::from_millis(lease_ms + election_ms),
             runtime: Handle::current(),
             telemetry,
         }
@@ -67,6 +78,7 @@ impl Peers {
         let mut link = Link::to(self.group.address_of(id, node))
             .from(&self.group)
             .expecting(id, node.incarnation)
+            .tolerating(self.silence)
             .measured(self.telemetry.clone());
         link.runtime = Some(self.runtime.clone());
         let link = Arc::new(link);
@@ -97,6 +109,7 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
     async fn new_client(&mut self, target: MemberId, node: &MemberNode) -> PeerNetwork {
         PeerNetwork {
             link: self.link(target, node),
+            matched: None,
             group: self.group.clone(),
             telemetry: self.telemetry.clone(),
         }
@@ -106,6 +119,8 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
 /// One member as openraft's replication addresses it.
 pub(crate) struct PeerNetwork {
     link: Arc<Link>,
+    /// The last entry that the member has taken.
+    matched: Option<LogId>,
     group: Arc<Group>,
     telemetry: Arc<Telemetry>,
 }
@@ -125,20 +140,57 @@ impl PeerNetwork {
     }
 }
 
+/// Keeps the entries that fit into so many bytes, and at least one. Returns whether any were left out.
+fn cut(entries: &mut Vec<Entry>, room: u64) -> bool {
+    let (count, mut bytes) = (entries.len(), 0);
+    let fitting = entries.iter().take_while(|entry| {
+        bytes += payload_bytes(&entry.payload);
+        bytes <= room
+    });
+    let fitting = fitting.count().max(1);
+    entries.truncate(fitting);
+    fitting < count
+}
+
 impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     type SnapshotData = Image;
 
     async fn append_entries(
         &mut self,
-        request: AppendEntriesRequest<TypeConfig>,
+        mut request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Called<AppendEntriesResponse<TypeConfig>> {
-        let timeout = if request.entries.is_empty() {
-            option.hard_ttl()
-        } else {
-            APPEND_TIMEOUT
-        };
-        self.call(&request, timeout).await
+        if request.entries.is_empty() {
+            return self.call(&request, option.hard_ttl()).await;
+        }
+        let is_long = |entry: &Entry| payload_bytes(&entry.payload) > MIN_BATCH_BYTES;
+        if request.prev_log_id != self.matched && request.entries.iter().any(is_long) {
+            // The leader is looking for the end of the member's log, and would send the entries in vain.
+            let probe = AppendEntriesRequest {
+                entries: Vec::new(),
+                ..request
+            };
+            match self
+                .call::<AppendEntriesRequest<TypeConfig>>(&probe, APPEND_TIMEOUT)
+                .await?
+            {
+                AppendEntriesResponse::Success => {}
+                refusal => return Ok(refusal),
+            }
+        }
+        let room = self.link.rate().map_or(0, |rate| rate.within(BATCH_TIME));
+        let is_cut = cut(&mut request.entries, room.max(MIN_BATCH_BYTES));
+        let timeout = APPEND_TIMEOUT.max(option.hard_ttl());
+        match self.call(&request, timeout).await? {
+            AppendEntriesResponse::Success => {
+                self.matched = request.entries.last().map(|entry| entry.log_id);
+                Ok(match is_cut {
+                    true => AppendEntriesResponse::PartialSuccess(self.matched),
+                    false => AppendEntriesResponse::Success,
+                })
+            }
+            response => Ok(response),
+        }
     }
 
     fn stream_append<'s, S>(

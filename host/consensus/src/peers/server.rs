@@ -9,27 +9,25 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest,
 };
 use portolan_seal::ClusterKey;
-use portolan_store::raft::{SnapshotMeta, TypeConfig};
+use portolan_store::raft::{LogId, SnapshotMeta, TypeConfig};
 use portolan_store::{Assembler, Disassembler, MemberId, Snapshot};
 use portolan_tls::MemberName;
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::Mutex;
 use tokio_rustls::server::TlsStream;
 use tracing::Instrument as _;
 
 use super::answer::encode;
-use super::frame::{Direction, Frame, buffered, write_queue};
+use super::frame::{Direction, Frame};
 use super::message::{
     Answer, Forward, ForwardReply, Hello, HelloReply, InstallSnapshot, Join, JoinReply, Message,
     PreVote, PullSnapshot, PulledPiece, Question, SnapshotPiece, Welcome,
 };
+use super::wire;
 use crate::error::Error;
 use crate::member::Member;
-
-/// Replies that wait for the socket.
-const QUEUE: usize = 256;
 
 /// The state of one connection.
 #[derive(Default)]
@@ -86,12 +84,15 @@ impl Member {
 
 impl Session {
     /// Why the caller gets no answer; none if it belongs to the group.
-    fn refusal(&self, member: &Member) -> Option<Error> {
+    fn refusal(&self, member: &Member, frame: &Frame) -> Option<Error> {
         if !self.same_group.load(Ordering::Acquire) {
             return Some(not_taken_in(member));
         }
         let caller = *self.caller.get()?;
         let removal = member.removal_of(caller)?;
+        if member.may_have_returned(caller, || progress_in(frame)) {
+            return None;
+        }
         if let Some(proof) = &self.proof
             && !proof.reported.swap(true, Ordering::Relaxed)
         {
@@ -110,20 +111,34 @@ impl Session {
     }
 }
 
+/// How far the caller's log goes, according to an election's or a leader's message.
+fn progress_in(frame: &Frame) -> Option<LogId> {
+    match frame.kind {
+        VoteRequest::<TypeConfig>::KIND | PreVote::KIND => {
+            let request: VoteRequest<TypeConfig> = postcard::from_bytes(&frame.body).ok()?;
+            request.last_log_id
+        }
+        AppendEntriesRequest::<TypeConfig>::KIND => {
+            let request: AppendEntriesRequest<TypeConfig> =
+                postcard::from_bytes(&frame.body).ok()?;
+            // Every leader begins its term with an entry.
+            Some(LogId::new(request.vote.leader_id, 0))
+        }
+        _ => None,
+    }
+}
+
 async fn serve(
     member: Member,
     io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     session: Session,
 ) {
-    let (read, write) = tokio::io::split(io);
-    let mut read = buffered(read);
-    let (queue, outbox) = mpsc::channel(QUEUE);
-    let writer = tokio::spawn(write_queue(write, outbox));
+    let (queue, mut frames, writer) = wire::open(io);
     let session = Arc::new(session);
     let mut outdated = std::pin::pin!(session.outlives_its_certificate(&member));
     loop {
         let frame = tokio::select! {
-            frame = Frame::read(&mut read) => frame,
+            frame = frames.next() => frame,
             () = &mut outdated => break,
             () = member.stopped() => break,
         };
@@ -148,15 +163,16 @@ async fn serve(
 }
 
 /// Unlike its caller, it is not generic, so [`answer`] is compiled once, and not for each kind of connection.
-fn answer_in_task(member: Member, session: Arc<Session>, frame: Frame, queue: mpsc::Sender<Bytes>) {
+fn answer_in_task(member: Member, session: Arc<Session>, frame: Frame, queue: wire::Sender) {
     tokio::spawn(async move {
         let reply = Frame {
             direction: Direction::Reply,
             body: answer(&member, &session, &frame).await,
             ..frame
         };
+        let is_long = queue.is_long(&reply);
         // The caller may be gone; it will ask again.
-        let _ = queue.send(reply.encode()).await;
+        let _ = queue.send(reply, is_long).await;
     });
 }
 
@@ -171,7 +187,7 @@ async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
         Welcome::KIND => return reply(frame, |welcome| enter(member, session, welcome)).await,
         _ => {}
     }
-    if let Some(refusal) = session.refusal(member) {
+    if let Some(refusal) = session.refusal(member, frame) {
         return encode::<()>(Err(refusal));
     }
     match frame.kind {

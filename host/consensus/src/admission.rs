@@ -1,0 +1,181 @@
+//! Whether the links between the members can carry a large write in time.
+//!
+//! Every later write waits for it, those of a failover too. So one that would take too long is refused before it enters
+//! the log. Small writes are never refused.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_store::MemberId;
+use tokio::time::{Instant, sleep};
+
+use crate::error::Error;
+use crate::member::Member;
+use crate::peers::link::Link;
+
+const TOPIC: &str = "admission";
+/// How long a write may take to reach a majority, with those that wait before it.
+const CARRIED_WITHIN: Duration = Duration::from_secs(30);
+/// A write of at most this size is small.
+const SMALL: u64 = 16 << 10;
+/// So much may wait on any link.
+const UNMEASURED: u64 = 512 << 10;
+/// A rate is believed once this share of the waiting bytes was measured: a short burst passes faster than a transfer.
+const SAMPLE_SHARE: u64 = 16;
+/// The most that is sent to measure a link, and the longest time.
+const PADDING_BYTES: usize = 2 << 20;
+const MEASURED_WITHIN: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(5);
+
+/// The members that a write must reach: a majority of each set.
+struct Route {
+    sets: Vec<BTreeSet<MemberId>>,
+    /// To all of them but this one.
+    links: Vec<(MemberId, Arc<Link>)>,
+}
+
+impl Route {
+    fn new(member: &Member, sets: Vec<BTreeSet<MemberId>>) -> Self {
+        let membership = member.effective_membership();
+        let is_wanted = |id: &MemberId| *id != member.id() && sets.iter().any(|it| it.contains(id));
+        let nodes = membership.nodes().filter(|(id, _)| is_wanted(id));
+        let links = nodes.map(|(id, node)| (*id, member.0.peers.link(*id, node)));
+        let links = links.collect();
+        Self { sets, links }
+    }
+
+    /// How many bytes reach a majority in time, by the rates that rest on at least `sample` bytes. Zero if no majority
+    /// has one.
+    fn capacity(&self, sample: u64) -> u64 {
+        majority_has(&self.sets, |id| {
+            let Some((_, link)) = self.links.iter().find(|(other, _)| *other == id) else {
+                return u64::MAX;
+            };
+            let rate = link.rate().filter(|rate| rate.bytes >= sample);
+            rate.map_or(0, |rate| rate.within(CARRIED_WITHIN))
+        })
+    }
+
+    /// Refuses so many bytes behind those that wait, unless they fit. Measures the links before it refuses.
+    async fn check(&self, bytes: u64, waiting: impl Fn() -> u64) -> Result<(), Error> {
+        let fits = || {
+            let all = bytes + waiting();
+            self.capacity(all.min(PADDING_BYTES as u64) / SAMPLE_SHARE) >= all
+        };
+        if fits() {
+            return Ok(());
+        }
+        let measured = self
+            .links
+            .iter()
+            .map(|(_, link)| link.measure(PADDING_BYTES));
+        let deadline = Instant::now() + MEASURED_WITHIN;
+        let known = async {
+            while !fits() && Instant::now() < deadline {
+                sleep(POLL).await;
+            }
+        };
+        tokio::select! {
+            _ = join_all(measured) => {}
+            () = known => {}
+        }
+        match (self.capacity(1), waiting()) {
+            // Members that are down or of an older release cannot be measured.
+            (0, _) => Ok(()),
+            (capacity, waiting) if capacity >= bytes + waiting => Ok(()),
+            (capacity, waiting) => Err(Error::LinkTooSlow {
+                bytes,
+                waiting,
+                capacity,
+                within_ms: CARRIED_WITHIN.as_millis() as u64,
+            }),
+        }
+    }
+}
+
+/// The most that a majority of each set has.
+fn majority_has(sets: &[BTreeSet<MemberId>], amount_of: impl Fn(MemberId) -> u64) -> u64 {
+    let of_set = |set: &BTreeSet<MemberId>| {
+        let mut amounts: Vec<u64> = set.iter().map(|id| amount_of(*id)).collect();
+        amounts.sort_unstable();
+        amounts.get(set.len().saturating_sub(1) / 2).copied()
+    };
+    sets.iter().filter_map(of_set).min().unwrap_or(0)
+}
+
+/// Checks, as the leader, that a write of this size would reach a majority in time.
+///
+/// # Errors
+/// [`Error::LinkTooSlow`].
+pub(crate) async fn check(leader: &Member, bytes: u64) -> Result<(), Error> {
+    let waiting = || leader.0.write_gate.waiting_bytes();
+    if bytes <= SMALL || bytes + waiting() <= UNMEASURED {
+        return Ok(());
+    }
+    let voters = leader.effective_membership().get_joint_config().clone();
+    // Boxed, because every write has room for this future.
+    Box::pin(Route::new(leader, voters).check(bytes, waiting)).await
+}
+
+/// Checks that a write of this size would reach the leader in time, and that the leader would take it, before it is
+/// sent there.
+///
+/// # Errors
+/// [`Error::LinkTooSlow`].
+pub(crate) async fn check_ahead(member: &Member, bytes: u64) -> Result<(), Error> {
+    if bytes <= UNMEASURED {
+        return Ok(());
+    }
+    let leader = member.0.leadership.borrow().leader;
+    let Some(leader) = leader.filter(|id| *id != member.id()) else {
+        return Ok(());
+    };
+    let asked = Box::pin(async {
+        let route = Route::new(member, vec![[leader].into()]);
+        let question = postcard::to_stdvec(&bytes).unwrap_or_default();
+        let asked = member.ask(leader, TOPIC, question, 2 * MEASURED_WITHIN);
+        let (own, answer) = tokio::join!(route.check(bytes, || 0), asked);
+        // Without an answer, the write finds out for itself.
+        let theirs = answer.ok().and_then(|it| postcard::from_bytes(&it).ok());
+        own.and(theirs.unwrap_or(Ok(())))
+    });
+    asked.await
+}
+
+/// Answers [`check_ahead`] from now on.
+pub(crate) fn answer(member: &Member) {
+    let weak = member.downgrade();
+    member.on_ask(TOPIC, move |question| {
+        let member = weak.upgrade();
+        async move {
+            let checked = match (member, postcard::from_bytes::<u32>(&question)) {
+                (Some(member), Ok(bytes)) => check(&member, bytes.into()).await,
+                _ => Ok(()),
+            };
+            postcard::to_stdvec(&checked).unwrap_or_default()
+        }
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_slowest_of_the_fastest_majority_counts_in_each_set() {
+        let has = |sets: &[&[MemberId]]| {
+            let sets: Vec<_> = sets
+                .iter()
+                .map(|ids| ids.iter().copied().collect())
+                .collect();
+            majority_has(&sets, |id| 10 * id)
+        };
+        assert_eq!(has(&[&[3]]), 30);
+        assert_eq!(has(&[&[1, 3]]), 10);
+        assert_eq!(has(&[&[1, 2, 3]]), 20);
+        assert_eq!(has(&[&[1, 2, 3, 4]]), 20);
+        assert_eq!(has(&[&[3, 4, 5], &[1, 2, 5]]), 20);
+    }
+}

@@ -1,0 +1,52 @@
+//! When the leader committed what: how long a member has lacked an entry tells more than how many it lacks.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+/// With one sample a second, a lag of up to ten minutes is told exactly.
+const KEPT: usize = 600;
+
+/// The last committed entry at some moments, oldest first.
+#[derive(Default)]
+pub(crate) struct CommitTimes(Mutex<VecDeque<(u64, Instant)>>);
+
+impl CommitTimes {
+    pub(crate) fn record(&self, committed: u64, now: Instant) {
+        let mut samples = self.0.lock();
+        if samples.back().is_none_or(|(last, _)| *last < committed) {
+            samples.push_back((committed, now));
+        }
+        if samples.len() > KEPT {
+            samples.pop_front();
+        }
+    }
+
+    pub(crate) fn clear(&self) {
+        self.0.lock().clear();
+    }
+
+    /// For how long, at least, an entry after `index` has been committed.
+    pub(crate) fn lacked_for(&self, index: u64, now: Instant) -> Duration {
+        let samples = self.0.lock();
+        let first = samples.iter().find(|(committed, _)| *committed > index);
+        first.map_or(Duration::ZERO, |(_, at)| now.saturating_duration_since(*at))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_missing_entry_counts() {
+        let (times, start) = (CommitTimes::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        for (second, committed) in [(0, 5), (1, 5), (10, 9), (20, 30)] {
+            times.record(committed, at(second));
+        }
+        let lacked = |index| times.lacked_for(index, at(60)).as_secs();
+        assert_eq!([4, 5, 8, 9, 30].map(lacked), [60, 50, 50, 40, 0]);
+    }
+}

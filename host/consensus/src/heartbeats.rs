@@ -1,0 +1,107 @@
+//! The leader's heartbeats, and its resignation when no majority answers them.
+//!
+//! openraft waits for the reply to a heartbeat for one interval, and ignores a later one. On a long or lossy line,
+//! that loses a majority which is there. So its interval is set to the time that a reply may take
+//! ([`crate::RaftOptions`]), and heartbeats are started here.
+//!
+//! Nor does its leader resign. The followers that it still reaches would vote for nobody else, even where they and
+//! the others are a majority.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use openraft::ServerState;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::raft::VoteRequest;
+use portolan_store::raft::Vote;
+use portolan_store::{MemberId, Raft};
+use tokio::time::{MissedTickBehavior, interval};
+
+/// A leader resigns after so many election timeouts without a majority. Followers that hear nothing stand after two.
+const TIMEOUTS: u64 = 3;
+
+/// Sends heartbeats whenever this member leads others, until the core ends.
+pub(crate) async fn run(raft: Raft, (heartbeat_ms, (_, election_ms)): (u64, (u64, u64))) {
+    let mut server = raft.server_metrics();
+    let mut beats = interval(Duration::from_millis(heartbeat_ms.max(1)));
+    // Beats are counted, not time: a process that was suspended has not asked anybody.
+    beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut answered, mut unanswered) = (None, 0);
+    loop {
+        beats.tick().await;
+        let (leads_others, is_replaceable) = {
+            let now = server.borrow_watched();
+            let memberships = [&now.membership_config, &now.committed_membership_config];
+            let has_others = memberships.iter().any(|it| it.nodes().count() > 1);
+            let voters = now.membership_config.get_joint_config();
+            let leads = now.state == ServerState::Leader;
+            (leads && has_others, can_elect_without(voters, now.id))
+        };
+        if !leads_others {
+            unanswered = 0;
+            match server.changed().await {
+                Ok(()) => continue,
+                Err(_) => return,
+            }
+        }
+        let latest = raft.metrics().borrow_watched().last_quorum_acked;
+        unanswered = match std::mem::replace(&mut answered, latest) == latest {
+            true => unanswered + 1,
+            false => 0,
+        };
+        let done = match is_replaceable && unanswered * heartbeat_ms > TIMEOUTS * election_ms {
+            true => resign(&raft).await,
+            false => raft.trigger().heartbeat().await.ok(),
+        };
+        // The end of the core is reported elsewhere.
+        if done.is_none() {
+            return;
+        }
+    }
+}
+
+/// Whether the others are a majority of each set of voters. If not, a leader stands in nobody's way, and goes on
+/// without an election when they are back.
+fn can_elect_without(voters: &[BTreeSet<MemberId>], leader: MemberId) -> bool {
+    let others = |voters: &BTreeSet<MemberId>| voters.iter().filter(|id| **id != leader).count();
+    voters
+        .iter()
+        .all(|voters| 2 * others(voters) > voters.len())
+}
+
+/// Votes for the lowest id in the next term, which any candidate of that term outranks. The core refuses that if a
+/// majority has answered meanwhile. Returns none if the core has ended.
+async fn resign(raft: &Raft) -> Option<()> {
+    let (term, last) = raft
+        .with_raft_state(|state| {
+            (
+                state.vote_ref().leader_id.term,
+                state.log_ids.last().copied(),
+            )
+        })
+        .await
+        .ok()?;
+    let request = VoteRequest::new(Vote::new(term + 1, 0), last);
+    if raft.vote(request).await.ok()?.vote_granted {
+        tracing::warn!(term, "no majority answers; this member steps down");
+    }
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_makes_way_where_the_others_could_elect() {
+        let can = |voters: &[&[MemberId]]| {
+            let voters: Vec<_> = voters
+                .iter()
+                .map(|ids| ids.iter().copied().collect())
+                .collect();
+            can_elect_without(&voters, 1)
+        };
+        assert!(can(&[&[1, 2, 3]]) && can(&[&[1, 2, 3, 4]]) && can(&[&[1, 2, 3], &[2]]));
+        assert!(!can(&[&[1]]) && !can(&[&[1, 2]]) && !can(&[&[1, 2], &[1, 2, 3]]));
+    }
+}
