@@ -32,7 +32,7 @@ groups:
 
       - alert: PortolanMemberUnavailable
         expr: |
-          max by (job, kind) (portolan_trouble{kind=~"member-silent|member-not-ready|member-removed|member-mix-up"}) > 0
+          max by (job, kind) (portolan_trouble{kind=~"member-silent|member-behind|member-not-ready|member-removed|member-mix-up"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

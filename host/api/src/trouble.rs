@@ -82,6 +82,8 @@ kinds! {
     NoQuorum = "no-quorum",
     /// The leader does not hear a member.
     MemberSilent = "member-silent",
+    /// A member answers the leader, and has lacked committed entries for 30 s or more.
+    MemberBehind = "member-behind",
     /// A member cannot serve.
     MemberNotReady = "member-not-ready",
     /// The member that was asked is no longer in the group.

@@ -11,6 +11,8 @@ use super::{Kind, Trouble};
 
 /// Many heartbeat intervals, even between distant members.
 const SILENT_AFTER_MS: u64 = 10_000;
+/// The longest that the leader lets a write take to reach a majority.
+const BEHIND_AFTER_MS: u64 = 30_000;
 
 /// A member's report on itself.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -80,7 +82,8 @@ pub(crate) fn own(report: &Report) -> Vec<Trouble> {
     }
     // A standby that waits for a group is not in trouble.
     if leader.is_none() && !members.is_empty() {
-        let text = "the group has no leader, so nothing can be changed";
+        let changing = changing(&report.group);
+        let text = format!("the group has no leader, so nothing can be changed{changing}");
         troubles.push(Trouble::new(Kind::NoLeader, "group", text));
     }
     troubles
@@ -96,9 +99,10 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
     let view = &best_report(asked, reports).group;
     if view.is_leaders() && !view.has_quorum(SILENT_AFTER_MS) {
         let text = format!(
-            "member {} leads, and no majority of the voters has answered it for {} s",
+            "member {} leads, and no majority of the voters has answered it for {} s{}",
             view.id,
-            SILENT_AFTER_MS / 1_000
+            SILENT_AFTER_MS / 1_000,
+            changing(view)
         );
         troubles.push(Trouble::new(Kind::NoQuorum, "group", text));
     }
@@ -130,7 +134,44 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
             _ => {}
         }
     }
+    for behind in view
+        .members
+        .iter()
+        .filter_map(|member| behind(view, member))
+    {
+        // That is why it is not ready: one trouble, not two.
+        troubles.retain(|it| it.kind != Kind::MemberNotReady || it.subject != behind.subject);
+        troubles.push(behind);
+    }
     troubles
+}
+
+/// What to add to a sentence about a missing majority while the membership is joint.
+fn changing(view: &GroupView) -> String {
+    match &view.voters[..] {
+        [old, new] => format!(
+            ". The voters are changing from {old:?} to {new:?}, and each of these sets needs its majority"
+        ),
+        _ => String::new(),
+    }
+}
+
+fn behind(view: &GroupView, member: &MemberView) -> Option<Trouble> {
+    let ms = member.behind_ms.filter(|ms| *ms >= BEHIND_AFTER_MS)?;
+    let cause = match member.bytes_per_second {
+        Some(bytes) => format!(
+            "data reaches it at {} kbit/s: wait, write less, or give it a faster link",
+            bytes / 125
+        ),
+        None => "read its log, and check its disk".to_owned(),
+    };
+    let text = format!(
+        "member {} is {} s and {} entries behind the leader; {cause}",
+        member.id,
+        ms / 1_000,
+        member.lag?
+    );
+    is_heard(view, member).then(|| Trouble::new(Kind::MemberBehind, member.id, text))
 }
 
 fn is_heard(view: &GroupView, member: &MemberView) -> bool {
@@ -293,6 +334,29 @@ mod tests {
             .collect();
         let silent = "does not answer here: no answer";
         assert_eq!(states, ["ready", silent, silent, "ready"]);
+    }
+
+    #[test]
+    fn a_member_that_answers_and_lacks_old_entries_is_behind() {
+        let lags = |heard_ms, behind_ms| {
+            let mut leader = leads([Some(90), Some(heard_ms), Some(50)]);
+            let third = &mut leader.group.members[2];
+            (third.lag, third.behind_ms) = (Some(4), Some(behind_ms));
+            let mut reports = all_well();
+            reports.insert(3, Err("no answer".into()));
+            found(&leader, &reports)
+        };
+        assert_eq!(lags(100, 29_000), []);
+        assert_eq!(lags(100, 31_000), [(Kind::MemberBehind, "3".into())]);
+        assert_eq!(lags(31_000, 31_000), [(Kind::MemberSilent, "3".into())]);
+    }
+
+    #[test]
+    fn a_group_that_is_stuck_in_a_change_names_both_sets_of_voters() {
+        let mut asked = follows(2, None);
+        asked.group.voters.push([1, 4].into());
+        let text = &own(&asked)[0].message;
+        assert!(text.contains("from {1, 2, 3} to {1, 4}"), "{text}");
     }
 
     #[test]
