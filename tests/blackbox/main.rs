@@ -11,6 +11,7 @@
 )]
 
 mod dns;
+mod routed;
 mod shape;
 mod stage;
 
@@ -65,7 +66,9 @@ mod shards_migration;
 mod shards_operations;
 mod shards_rebalance;
 mod shards_stand_in;
+mod slow_links;
 mod storage_faults;
 mod tls;
 mod tours;
 mod upgrades;
+mod voter_changes;

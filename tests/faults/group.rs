@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::clients::Addresses;
 use crate::plan::{Fault, PLACES};
+use crate::users;
 
 /// A log so short that every schedule has snapshots and purges.
 const CONFIG: &str = "
@@ -150,7 +151,10 @@ impl<'a> Group<'a> {
             None => member,
         };
         match self.program {
-            Program::Portolan => member.config(CONFIG),
+            Program::Portolan => member.config(&format!(
+                "{CONFIG}[limits]\nmax_live_bytes = {}\n",
+                users::STORE_BYTES
+            )),
             Program::Unsound { binary, defect } => {
                 let member = member.program(binary);
                 match defect {
@@ -207,6 +211,16 @@ impl<'a> Group<'a> {
                     self.board.cut(from, to);
                 }
             }
+            Fault::SlowUplink => {
+                self.board.uplink(place).limit(Some(2_000));
+                users::write_much(&self.client(place)).await;
+            }
+            Fault::HalfChanged => {
+                let clients: Vec<_> = (0..PLACES).map(|place| self.client(place)).collect();
+                let id = self.places[place].member.id();
+                users::leave_changes_half_done(&clients, id, &mut self.rng).await;
+            }
+            Fault::FullStore => users::fill_store(&self.client(place)).await,
             Fault::Emptied => {
                 self.kill(place);
                 self.empty(place);
@@ -246,7 +260,10 @@ impl<'a> Group<'a> {
                 }
             }
             Fault::AllKilled | Fault::AllPowerCut => (0..PLACES).for_each(|place| self.run(place)),
-            Fault::Emptied
+            Fault::SlowUplink => self.board.uplink(place).limit(None),
+            Fault::FullStore => users::make_room(&self.client(place)).await,
+            Fault::HalfChanged
+            | Fault::Emptied
             | Fault::Removed
             | Fault::TornLog
             | Fault::FlippedLog
@@ -389,8 +406,12 @@ impl<'a> Group<'a> {
                     }
                 }
             }
-            let Some(objection) = objection else {
-                return Ok(());
+            let objection = match objection {
+                Some(objection) => objection,
+                None => match self.keep_voters().await {
+                    Ok(()) => return Ok(()),
+                    Err(objection) => objection,
+                },
             };
             if start.elapsed() > MENDED_WITHIN {
                 return Err(format!(
@@ -424,6 +445,9 @@ impl<'a> Group<'a> {
                     self.places[place].has_joined = true;
                     return Ok(());
                 }
+                if self.places[place].has_joined && self.promote(place).await {
+                    return Err("it was a learner".to_owned());
+                }
                 format!("the voters are {voters:?}")
             }
             Err(reason) => reason,
@@ -433,6 +457,21 @@ impl<'a> Group<'a> {
             return self.replace(place).await;
         }
         Err(reason)
+    }
+
+    /// Whether a learner could be made a voter.
+    async fn promote(&self, place: usize) -> bool {
+        let path = format!("/api/v1/members/{}/promote", self.places[place].member.id());
+        let reply = self.client(place).send("POST", &path, &[], "").await;
+        reply.is_ok_and(|reply| reply.status == 200)
+    }
+
+    /// Confirms the present voters, so that no change that was asked for earlier overlaps with the next faults.
+    async fn keep_voters(&self) -> Result<(), String> {
+        match self.program.can_be_replaced() {
+            true => self.set_voters(0, 0..PLACES).await,
+            false => Ok(()),
+        }
     }
 
     async fn is_ready(&self, place: usize) -> Result<(), String> {
@@ -490,12 +529,18 @@ impl<'a> Group<'a> {
 
     /// Takes a member out of the group, by way of another.
     async fn remove(&self, place: usize) -> Result<(), String> {
-        let stay: Vec<u64> = (0..PLACES)
-            .filter(|other| *other != place)
-            .map(|other| self.places[other].member.id())
-            .collect();
-        let helper = self.client((place + 1) % PLACES);
-        let change = helper.send("POST", "/change-membership", &[], json!(stay).to_string());
+        let stay = (0..PLACES).filter(|other| *other != place);
+        self.set_voters((place + 1) % PLACES, stay).await
+    }
+
+    async fn set_voters(
+        &self,
+        asked: usize,
+        places: impl Iterator<Item = usize>,
+    ) -> Result<(), String> {
+        let ids: Vec<u64> = places.map(|place| self.places[place].member.id()).collect();
+        let client = self.client(asked);
+        let change = client.send("POST", "/change-membership", &[], json!(ids).to_string());
         let reply = timeout(CHANGE_WITHIN, change)
             .await
             .map_err(|_| "the membership does not change".to_owned())??;

@@ -1,8 +1,8 @@
 //! Whatever happens to its members, a group keeps what it acknowledged and returns no stale reads.
 //!
 //! A seed is a schedule: it is printed, and `make faults SEED=…` replays it. Clients write, delete and read
-//! through all members while processes die and are suspended, disks fill up, forget and lie, and members
-//! are cut off from one another ([`plan`]). After every schedule the group must be whole again, its
+//! through all members while processes die and are suspended, disks fill up, forget and lie, members
+//! are cut off from one another or slowed down, and users hang up and fill the store ([`plan`]). After every schedule the group must be whole again, its
 //! clients' history must be that of one register per key ([`history`]), and watchers must have seen each
 //! event once ([`watchers`], [`key_watchers`]). No lease may end early ([`leases`]).
 //!
@@ -22,6 +22,7 @@ mod history;
 mod key_watchers;
 mod leases;
 mod plan;
+mod users;
 mod watchers;
 
 use std::env;

@@ -28,6 +28,12 @@ pub(crate) enum Fault {
     Isolated,
     /// It and its neighbour cannot reach one another; the third reaches both.
     Estranged,
+    /// It sends at 2 Mbit/s, and is given a large value.
+    SlowUplink,
+    /// Clients ask to demote and promote it, and hang up meanwhile.
+    HalfChanged,
+    /// Users' keys fill the store, through it.
+    FullStore,
     /// Its directory is empty, and it is started as before.
     Emptied,
     /// It is taken out of the group while it runs.
@@ -48,7 +54,7 @@ pub(crate) enum Fault {
 
 impl Fault {
     /// Faults that can happen together, each at another member.
-    const OVERLAPPING: [Fault; 11] = [
+    const OVERLAPPING: [Fault; 13] = [
         Fault::Killed,
         Fault::Stopped,
         Fault::Paused,
@@ -58,13 +64,16 @@ impl Fault {
         Fault::Deaf,
         Fault::Isolated,
         Fault::Estranged,
+        Fault::SlowUplink,
+        Fault::HalfChanged,
         Fault::Emptied,
         Fault::Removed,
     ];
 
     /// Faults that happen alone. A member that loses its promises without knowing it is more than Raft
-    /// allows for, unless the others hold everything.
-    const ALONE: [Fault; 6] = [
+    /// allows for, unless the others hold everything. Filling the store needs a group that takes writes.
+    const ALONE: [Fault; 7] = [
+        Fault::FullStore,
         Fault::TornLog,
         Fault::FlippedLog,
         Fault::LostLog,
@@ -73,9 +82,9 @@ impl Fault {
         Fault::AllPowerCut,
     ];
 
-    /// Whether it costs a member its data: one at a time, or a majority may be gone.
+    /// Whether it costs a member its data or its vote: one at a time, or a majority may be gone.
     fn costs_data(self) -> bool {
-        matches!(self, Self::Emptied | Self::Removed)
+        matches!(self, Self::Emptied | Self::Removed | Self::HalfChanged)
     }
 
     /// Whether it needs a disk of the member's own.

@@ -68,6 +68,8 @@ pub struct Client {
     trusted: Option<PathBuf>,
     /// The token that it shows.
     token: Option<String>,
+    /// How long it waits for a response.
+    patience: Duration,
 }
 
 impl Client {
@@ -77,7 +79,15 @@ impl Client {
             address: address.into(),
             trusted: None,
             token: None,
+            patience: REQUEST_TIMEOUT,
         }
+    }
+
+    /// Waits this long for each response.
+    #[must_use]
+    pub fn waiting(mut self, patience: Duration) -> Self {
+        self.patience = patience;
+        self
     }
 
     /// Speaks TLS with the member whose directory of certificates this is.
@@ -108,12 +118,12 @@ impl Client {
         body: impl Into<Bytes>,
     ) -> Result<Reply, String> {
         let exchange = self.exchange(method, path, headers, body.into());
-        match tokio::time::timeout(REQUEST_TIMEOUT, exchange).await {
+        match tokio::time::timeout(self.patience, exchange).await {
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(error)) => Err(format!("{method} {path} at {}: {error}", self.address)),
             Err(_) => Err(format!(
-                "{method} {path} at {}: no answer within {REQUEST_TIMEOUT:?}",
-                self.address
+                "{method} {path} at {}: no answer within {:?}",
+                self.address, self.patience
             )),
         }
     }

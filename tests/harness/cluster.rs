@@ -47,19 +47,23 @@ impl Cluster {
         Self::start_with(Setup::default()).await
     }
 
-    /// Starts the members: the first bootstraps, the others join it.
-    pub async fn start_with(setup: Setup) -> Self {
+    /// A group whose members the caller starts.
+    pub fn without_members(setup: Setup) -> Self {
         let home = match &setup.below {
             Some(directory) => TempDir::new_in(directory),
             None => TempDir::new(),
         };
         let home = home.expect("create a temporary directory");
-        let mut cluster = Self {
+        Self {
             members: vec![],
             home,
             setup,
-        };
+        }
+    }
 
+    /// Starts the members: the first bootstraps, the others join it.
+    pub async fn start_with(setup: Setup) -> Self {
+        let mut cluster = Self::without_members(setup);
         let mut first = cluster.new_member(1);
         if cluster.setup.is_secure {
             first.found();

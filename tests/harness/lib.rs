@@ -39,6 +39,7 @@ mod redis;
 mod resp;
 mod router;
 mod secondary;
+mod shaper;
 mod switchboard;
 mod tls;
 mod wait;
@@ -75,6 +76,7 @@ pub use redis::{
 pub use resp::{Resp, RespClient};
 pub use router::{Line, Router};
 pub use secondary::Secondary;
+pub use shaper::Shaper;
 pub use switchboard::Switchboard;
 pub use wait::{PATIENCE, eventually, eventually_within};
 pub use wire::{Connection, Endpoint};

@@ -152,15 +152,27 @@ impl Network {
     pub fn impair(&self, delay: Duration, loss_percent: u64) -> Result<(), String> {
         let delay = format!("{}ms", delay.as_millis());
         let loss = format!("{loss_percent}%");
+        self.queue(&["netem", "delay", &delay, "loss", &loss])
+    }
+
+    /// Limits what each host sends to so many kbit/s, behind a queue of two seconds as modems have.
+    /// An error says that this kernel cannot do that, and nothing has changed.
+    pub fn limit(&self, kbit_per_s: u64) -> Result<(), String> {
+        let rate = format!("{kbit_per_s}kbit");
+        self.queue(&["tbf", "rate", &rate, "burst", "4k", "latency", "2s"])
+    }
+
+    /// Replaces the queueing discipline of every host.
+    fn queue(&self, discipline: &[&str]) -> Result<(), String> {
         for host in 0..self.hosts {
             let mut command = Command::new("tc");
-            command.args(["qdisc", "replace", "dev", "eth0", "root", "netem"]);
-            command.args(["delay", &delay, "loss", &loss]);
+            command.args(["qdisc", "replace", "dev", "eth0", "root"]);
+            command.args(discipline);
             let output = self.on(host, &command).output();
             let output = output.expect("run ip (package iproute2)");
             if !output.status.success() {
                 let said = String::from_utf8_lossy(&output.stderr);
-                return Err(format!("no netem here: {}", said.trim()));
+                return Err(format!("no {} here: {}", discipline[0], said.trim()));
             }
         }
         Ok(())

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::load::Rng;
+use crate::shaper::Shaper;
 
 /// The shortest time after which Linux sends a lost packet again, besides the round trip.
 const RETRANSMISSION: Duration = Duration::from_millis(200);
@@ -28,6 +29,7 @@ pub struct Line {
 #[derive(Debug)]
 pub struct Router {
     address: SocketAddr,
+    shaper: Shaper,
     // Dropping it ends the forwarding.
     _forwarding: JoinSet<()>,
 }
@@ -39,17 +41,25 @@ impl Router {
         let address = listener.local_addr().expect("the router's address");
         let to = to.to_owned();
         let mut forwarding = JoinSet::new();
+        let shaper = Shaper::default();
+        let shared = shaper.clone();
         forwarding.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((caller, _)) = listener.accept().await {
-                connections.spawn(pass(caller, to.clone(), line));
+                connections.spawn(pass(caller, to.clone(), line, shared.clone()));
                 while connections.try_join_next().is_some() {}
             }
         });
         Self {
             address,
+            shaper,
             _forwarding: forwarding,
         }
+    }
+
+    /// The line's rate, which both directions of all its connections share.
+    pub fn shaper(&self) -> &Shaper {
+        &self.shaper
     }
 
     /// Where others reach the host.
@@ -59,7 +69,7 @@ impl Router {
 }
 
 /// One connection, until either side ends it.
-async fn pass(caller: TcpStream, to: String, line: Line) {
+async fn pass(caller: TcpStream, to: String, line: Line, shaper: Shaper) {
     // The handshake travels, too.
     sleep(2 * line.delay).await;
     let Ok(host) = TcpStream::connect(to).await else {
@@ -72,13 +82,18 @@ async fn pass(caller: TcpStream, to: String, line: Line) {
     let (from_caller, to_caller) = caller.into_split();
     let (from_host, to_host) = host.into_split();
     tokio::select! {
-        () = carry(from_caller, to_host, line) => {}
-        () = carry(from_host, to_caller, line) => {}
+        () = carry(from_caller, to_host, line, &shaper) => {}
+        () = carry(from_host, to_caller, line, &shaper) => {}
     }
 }
 
 /// Carries all that one side sends to the other, late but in order.
-async fn carry(mut source: impl AsyncRead + Unpin, mut sink: impl AsyncWrite + Unpin, line: Line) {
+async fn carry(
+    mut source: impl AsyncRead + Unpin,
+    mut sink: impl AsyncWrite + Unpin,
+    line: Line,
+    shaper: &Shaper,
+) {
     static LINES: AtomicU64 = AtomicU64::new(1);
     let mut rng = Rng::new(LINES.fetch_add(1, Ordering::Relaxed));
     let (on_the_way, mut arrives) = mpsc::unbounded_channel();
@@ -90,7 +105,7 @@ async fn carry(mut source: impl AsyncRead + Unpin, mut sink: impl AsyncWrite + U
             if rng.below(100) < line.loss_percent {
                 takes += RETRANSMISSION + 2 * line.delay;
             }
-            last = last.max(Instant::now() + takes);
+            last = last.max(shaper.send(read) + takes);
             if on_the_way.send((last, buffer[..read].to_vec())).is_err() {
                 return;
             }

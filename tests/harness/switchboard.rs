@@ -1,4 +1,4 @@
-//! Proxies between the members of a group. They can lose what one member sends to another.
+//! Proxies between the members of a group. They can lose what one member sends to another, or slow it down.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +10,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::shaper::Shaper;
 
 /// How long a caller that has just been started may take to be registered.
 const CALLER_KNOWN_WITHIN: Duration = Duration::from_secs(2);
@@ -37,6 +39,8 @@ struct State {
     members: Vec<Option<(u32, String)>>,
     /// The routes that are cut: from whom, to whom.
     cut: BTreeSet<(usize, usize)>,
+    /// By place: what the member there sends through.
+    uplinks: Vec<Shaper>,
 }
 
 impl Switchboard {
@@ -45,6 +49,7 @@ impl Switchboard {
         let wires = Wires(Arc::new(watch::Sender::new(State {
             members: vec![None; places],
             cut: BTreeSet::new(),
+            uplinks: (0..places).map(|_| Shaper::default()).collect(),
         })));
         let mut addresses = Vec::new();
         let mut proxies = JoinSet::new();
@@ -81,6 +86,11 @@ impl Switchboard {
         self.wires.0.send_modify(|state| {
             state.cut.insert((from, to));
         });
+    }
+
+    /// The link through which the member at `place` sends to all others.
+    pub fn uplink(&self, place: usize) -> Shaper {
+        self.wires.0.borrow().uplinks[place].clone()
     }
 
     /// Mends that route.
@@ -131,8 +141,13 @@ impl Wires {
         mut sink: impl AsyncWrite + Unpin,
     ) {
         let mut buffer = vec![0; 64 << 10];
+        let uplink = self.0.borrow().uplinks[from].clone();
         loop {
             let read = source.read(&mut buffer).await.unwrap_or(0);
+            let passed = uplink.send(read);
+            if passed > Instant::now() {
+                sleep_until(passed).await;
+            }
             self.passable(from, to).await;
             if read == 0 {
                 return;
