@@ -73,13 +73,20 @@ groups:
           runbook: docs/runbook.md#portolandiskslow
 
       - alert: PortolanStoreNearlyFull
-        # The number is the default of limits.max_live_bytes.
-        expr: max by (job) (portolan_store_live_bytes) > 0.8 * 2147483648
+        expr: max by (job, kind) (portolan_trouble{kind="store-nearly-full"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The store of {{ $labels.job }} is more than 80 % full."
           runbook: docs/runbook.md#portolanstorenearlyfull
+
+      - alert: PortolanStoreFull
+        expr: max by (job, kind) (portolan_trouble{kind="store-full"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The store of {{ $labels.job }} is full, and refuses new keys, leases and locks."
+          runbook: docs/runbook.md#portolanstorefull
 
       - alert: PortolanFilesRunningOut
         expr: process_open_fds{job=~"portolan.*"} / process_max_fds > 0.8

@@ -9,6 +9,8 @@ use portolan_tests::{
 use serde_json::json;
 use tempfile::TempDir;
 
+mod full_store;
+
 async fn write_some(cluster: &Cluster) -> portolan_tests::History {
     let workload = Workload::start("client", 4, &cluster.addresses());
     workload.goes_on_for(300).await;

@@ -43,7 +43,11 @@
 
 - alert: PortolanStoreNearlyFull
   series:
-    portolan_store_live_bytes: {quiet: "1700000000x60", firing: "1730000000x60"}
+    portolan_trouble{kind="store-nearly-full"}: {quiet: "0x60", firing: "1x60"}
+
+- alert: PortolanStoreFull
+  series:
+    portolan_trouble{kind="store-full"}: {quiet: "0x60", firing: "1x60"}
 
 - alert: PortolanFilesRunningOut
   series:

@@ -147,6 +147,7 @@ pub(crate) async fn report(state: &ApiState) -> Report {
             .chain(backup)
             .collect(),
         backup_ms: state.backups.last_ms(),
+        room: Some(member.room()),
         plugins: installed,
         workers,
     }

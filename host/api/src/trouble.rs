@@ -11,6 +11,7 @@ pub(crate) mod gauges;
 pub(crate) mod group;
 pub(crate) mod plugins;
 pub(crate) mod profile;
+pub(crate) mod store;
 pub(crate) mod watch;
 pub(crate) mod workers;
 
@@ -96,6 +97,10 @@ kinds! {
     MemberCertificate = "member-certificate",
     /// A member's data directory is gone, or cannot be written.
     Disk = "disk",
+    /// The store has reached 80 % of its limit.
+    StoreNearlyFull = "store-nearly-full",
+    /// The store has reached its limit, and refuses users' writes that need room.
+    StoreFull = "store-full",
     /// A worker of the leader has failed for 30 s or more.
     WorkerFailing = "worker-failing",
     /// The automatic backups of a member fail.
@@ -143,7 +148,7 @@ kinds! {
 impl Kind {
     /// Whether it only asks for a decision, and nothing is down.
     pub(crate) fn is_notice(self) -> bool {
-        self == Self::PluginHeld
+        matches!(self, Self::PluginHeld | Self::StoreNearlyFull)
     }
 }
 

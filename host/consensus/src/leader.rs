@@ -5,7 +5,7 @@ use std::time::Duration;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::ReadPolicy;
 use portolan_store::raft::{ClientWriteError, Command, Outcome, TypeConfig};
-use portolan_store::{MemberId, Op, Revision, Space, Txn};
+use portolan_store::{MemberId, Revision, Space, Txn};
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
@@ -101,20 +101,6 @@ impl Member {
             if !advances || started.elapsed() > LONGEST_WRITE {
                 return Err(started.elapsed());
             }
-        }
-    }
-
-    /// Refuses puts while the store is full; deletes still work.
-    fn check_room(&self, txn: &Txn) -> Result<(), Error> {
-        let (live_bytes, limit) = (self.0.store.live_bytes(), self.0.limits.max_live_bytes);
-        if live_bytes < limit {
-            return Ok(());
-        }
-        let grows = txn.ops.iter().any(|op| matches!(op, Op::Put { .. }));
-        if grows {
-            Err(Error::StoreFull { live_bytes, limit })
-        } else {
-            Ok(())
         }
     }
 

@@ -165,8 +165,8 @@ pub struct Limits {
     pub max_key_bytes: usize,
     /// The longest value, in bytes.
     pub max_value_bytes: usize,
-    /// Keys and values together, in bytes. They are kept in memory. Beyond the limit writes are refused,
-    /// and deletes still work.
+    /// Keys and values together, in bytes. They are kept in memory. At the limit, users' writes that need
+    /// room are refused. The daemon's own go on into a [reserve](crate::Room::reserve).
     pub max_live_bytes: u64,
 }
 

@@ -78,6 +78,8 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
     let telemetry = Telemetry::register(&options.registry)
         .map_err(|error| StartError::Options(error.to_string()))?;
     let telemetry = Arc::new(telemetry);
+    let limit = i64::try_from(options.limits.max_live_bytes);
+    telemetry.limit_bytes.set(limit.unwrap_or(i64::MAX));
 
     let dir = DataDir::open(&options.data)?;
     machine::probe(dir.path(), machine::ROOM)

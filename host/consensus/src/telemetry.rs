@@ -11,6 +11,7 @@ pub(crate) struct Telemetry {
     pub checkpoint: CheckpointMetrics,
     pub keys: prometheus::IntGaugeVec,
     pub live_bytes: IntGauge,
+    pub limit_bytes: IntGauge,
     pub term: IntGauge,
     pub is_leader: IntGauge,
     pub has_leader: IntGauge,
@@ -59,6 +60,10 @@ impl Telemetry {
             live_bytes: IntGauge::new(
                 "portolan_store_live_bytes",
                 "Keys and values held in memory, with their overhead.",
+            )?,
+            limit_bytes: IntGauge::new(
+                "portolan_store_limit_bytes",
+                "The live data at which users' writes are refused.",
             )?,
             term: IntGauge::new("portolan_raft_term", "The current Raft term.")?,
             is_leader: IntGauge::new(
@@ -115,6 +120,7 @@ impl Telemetry {
             Box::new(self.checkpoint.rows.clone()),
             Box::new(self.keys.clone()),
             Box::new(self.live_bytes.clone()),
+            Box::new(self.limit_bytes.clone()),
             Box::new(self.term.clone()),
             Box::new(self.is_leader.clone()),
             Box::new(self.has_leader.clone()),

@@ -2,7 +2,7 @@
 //!
 //! `portolan-consensus` agrees with the other members on the entries of a log. The [`StateMachine`] applies
 //! them here, in the same order on every member, so all copies become equal. It has three parts:
-//! - the *state* (`state`, `row`, `store`, `watch`): an ordered map in memory that serves every read and watch;
+//! - the *state* (`state`, `row`, `live`, `store`, `watch`): an ordered map in memory that serves every read and watch;
 //! - the *checkpoint* (`checkpoint`): a copy of the state on disk, written in the background;
 //! - the *snapshot* (`snapshot`): the state as it is sent to a member that lags.
 //!
@@ -14,6 +14,7 @@
 mod checkpoint;
 pub mod files;
 mod identity;
+mod live;
 pub mod machine;
 mod member_node;
 mod objects;
@@ -28,6 +29,7 @@ mod watch;
 
 pub use checkpoint::{Checkpoint, CheckpointError, CheckpointMetrics, Checkpointer};
 pub use identity::{ClusterId, Incarnation, Run};
+pub use live::{LiveBytes, Owner};
 pub use member_node::MemberNode;
 pub use objects::{Objects, object};
 pub use snapshot::{Assembler, Disassembler, Image, Piece, Snapshot};

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use smol_str::SmolStr;
 
+use crate::live::{LiveBytes, Owner};
 use crate::raft::{LogId, Outcome, StoredMembership};
 use crate::row::Row;
 use crate::types::{Event, Key, Op, Page, Record, Revision, Scan, Space, Txn};
@@ -23,7 +24,7 @@ pub(crate) const ROW_OVERHEAD: u64 = 96;
 pub struct State {
     /// Short keys lie in the nodes of the map, so a search for one follows no pointers to them.
     spaces: [OrdMap<SmolStr, Row>; Space::ALL.len()],
-    live_bytes: u64,
+    live: LiveBytes,
     /// The last applied entry.
     pub applied: Option<LogId>,
     /// The membership as of `applied`.
@@ -49,7 +50,35 @@ impl State {
 
     /// Keys, values and their overhead, in bytes.
     pub(crate) fn live_bytes(&self) -> u64 {
-        self.live_bytes
+        self.live.total()
+    }
+
+    /// The same, by whom they belong to.
+    pub(crate) fn live(&self) -> LiveBytes {
+        self.live
+    }
+
+    /// Whose live data a transaction would increase.
+    pub(crate) fn grown_by(&self, txn: &Txn) -> Option<Owner> {
+        // The last change of a key counts.
+        let mut rows = HashMap::new();
+        for op in &txn.ops {
+            match op {
+                Op::Put { space, key, value } => rows.insert((*space, key), row_bytes(key, value)),
+                Op::Delete { space, key } => rows.insert((*space, key), 0),
+            };
+        }
+        let (mut before, mut after) = (LiveBytes::default(), LiveBytes::default());
+        for ((space, key), bytes) in rows {
+            let row = self.spaces[space as usize].get(&**key);
+            *before.of(space, key) += row.map_or(0, |row| row_bytes(key, row));
+            *after.of(space, key) += bytes;
+        }
+        if after.users > before.users {
+            Some(Owner::Users)
+        } else {
+            (after.daemon > before.daemon).then_some(Owner::Daemon)
+        }
     }
 
     /// The number of keys in a space.
@@ -122,13 +151,13 @@ impl State {
         let map = &mut self.spaces[space as usize];
         let old = match record {
             Some(record) => {
-                self.live_bytes += row_bytes(&key, &record.value);
+                *self.live.of(space, &key) += row_bytes(&key, &record.value);
                 map.insert(key.clone().into(), Row::new(&record))
             }
             None => map.remove(&*key),
         };
         if let Some(old) = old {
-            self.live_bytes -= row_bytes(&key, &old);
+            *self.live.of(space, &key) -= row_bytes(&key, &old);
         }
     }
 
@@ -160,7 +189,7 @@ impl State {
                         created: revision,
                         modified: revision,
                     };
-                    self.live_bytes += row_bytes(key, &record.value);
+                    *self.live.of(*space, key) += row_bytes(key, &record.value);
                     let before = match map.get_mut(&**key) {
                         Some(slot) => {
                             record.created = slot.created();
@@ -169,7 +198,7 @@ impl State {
                         None => map.insert(key.clone().into(), Row::new(&record)),
                     };
                     if let Some(before) = &before {
-                        self.live_bytes -= row_bytes(key, before);
+                        *self.live.of(*space, key) -= row_bytes(key, before);
                     }
                     changed(Event {
                         revision,
@@ -182,7 +211,7 @@ impl State {
                     let Some(before) = self.spaces[*space as usize].remove(&**key) else {
                         continue;
                     };
-                    self.live_bytes -= row_bytes(key, &before);
+                    *self.live.of(*space, key) -= row_bytes(key, &before);
                     changed(Event {
                         revision,
                         space: *space,
@@ -256,6 +285,22 @@ mod tests {
         let txn = Txn::new().delete(Space::User, "k").delete(Space::User, "l");
         state.apply(Revision(4), &txn, |_| ());
         assert_eq!(state.live_bytes(), 0);
+    }
+
+    #[test]
+    fn growth_is_counted_by_owner_and_once_for_each_key() {
+        let mut state = State::default();
+        put(&mut state, 1, "k", "abc");
+        let grown = |txn: Txn| state.grown_by(&txn);
+        let user = |key: &str, value: &'static str| Txn::new().put(Space::User, key, value);
+        assert_eq!(grown(user("k", "xyz")), None);
+        assert_eq!(grown(user("k", "longer")), Some(Owner::Users));
+        assert_eq!(grown(user("l", "abc").delete(Space::User, "k")), None);
+        let twice = user("l", "longer").delete(Space::User, "k");
+        assert_eq!(grown(twice.delete(Space::User, "k")), Some(Owner::Users));
+        let system = |key: &str| Txn::new().put(Space::System, key, "");
+        assert_eq!(grown(system("leases/granted/1")), Some(Owner::Users));
+        assert_eq!(grown(system("audit/1")), Some(Owner::Daemon));
     }
 
     #[test]

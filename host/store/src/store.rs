@@ -6,10 +6,11 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
+use crate::live::{LiveBytes, Owner};
 use crate::raft::{Entry, LogId, Outcome, Payload, StoredMembership};
 use crate::snapshot::Image;
 use crate::state::{Changes, State};
-use crate::types::{Event, Key, MemberId, Page, Record, Revision, Scan, Space};
+use crate::types::{Event, Key, MemberId, Page, Record, Revision, Scan, Space, Txn};
 use crate::watch::{History, Watch};
 
 /// The state in memory. Only the Raft core applies entries, one batch at a time; everybody else reads.
@@ -56,6 +57,16 @@ impl Store {
     /// Keys, values and their overhead, in bytes.
     pub fn live_bytes(&self) -> u64 {
         self.state.read().live_bytes()
+    }
+
+    /// The same, by whom they belong to.
+    pub fn live(&self) -> LiveBytes {
+        self.state.read().live()
+    }
+
+    /// Whose live data a transaction would increase; the users', if that of both.
+    pub fn grown_by(&self, txn: &Txn) -> Option<Owner> {
+        self.state.read().grown_by(txn)
     }
 
     /// The number of keys in a space.

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use portolan_consensus::{GroupView, MemberId, MemberView, WorkerView};
+use portolan_consensus::{GroupView, MemberId, MemberView, Room, WorkerView};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::plugins::PluginFact;
-use super::{Kind, Trouble};
+use super::{Kind, Trouble, store};
 
 /// Many heartbeat intervals, even between distant members.
 const SILENT_AFTER_MS: u64 = 10_000;
@@ -49,6 +49,9 @@ pub(crate) struct Report {
     /// When it made its newest automatic backup, in milliseconds since 1970.
     #[serde(default)]
     pub(crate) backup_ms: Option<u64>,
+    /// How full its store is.
+    #[serde(default)]
+    pub(crate) room: Option<Room>,
 }
 
 /// The reports of all members, or why a report is missing.
@@ -64,6 +67,15 @@ pub(super) fn best_report<'a>(own: &'a Report, reports: &'a Reports) -> &'a Repo
 
 /// The troubles that a member can find by itself.
 pub(crate) fn own(report: &Report) -> Vec<Trouble> {
+    let mut troubles = of_member(report);
+    if report.removed.is_none() {
+        // All members have the same store, so it is told once.
+        troubles.extend(report.room.and_then(store::trouble));
+    }
+    troubles
+}
+
+fn of_member(report: &Report) -> Vec<Trouble> {
     let mut troubles = report.troubles.clone();
     let GroupView {
         id,
@@ -114,7 +126,7 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
         let MemberView { id, address, .. } = member;
         match reports.get(id) {
             Some(Ok(report)) => {
-                let theirs = own(report).into_iter();
+                let theirs = of_member(report).into_iter();
                 troubles.extend(theirs.filter(|it| it.kind != Kind::NoLeader));
             }
             // A member that does not answer this one may still be up: the leader's view decides.

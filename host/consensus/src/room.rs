@@ -1,0 +1,108 @@
+//! Room in the store: the limit for users, and the reserve above it.
+//!
+//! A failover is written to the store before it happens, and so is the audit. So users' keys, leases and locks end at
+//! `limits.max_live_bytes`, and the daemon's own documents may go on into a reserve.
+
+use portolan_store::{LiveBytes, Owner, Txn};
+use serde::{Deserialize, Serialize};
+
+use crate::error::Error;
+use crate::member::Member;
+
+/// The reserve is this part of the limit.
+const RESERVE_PART: u64 = 8;
+/// The smallest reserve, in bytes.
+const MIN_RESERVE: u64 = 64 << 20;
+/// From this share of the limit on, the store is nearly full.
+const NEARLY_FULL_PERCENT: u128 = 80;
+
+/// How full the store is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Room {
+    /// The live data of the users' keys, leases and locks, in bytes.
+    pub users: u64,
+    /// The daemon's own live data, in bytes.
+    pub daemon: u64,
+    /// `limits.max_live_bytes`.
+    pub limit: u64,
+}
+
+impl Room {
+    /// All live data, in bytes.
+    pub fn used(self) -> u64 {
+        self.users + self.daemon
+    }
+
+    /// How far the daemon's own data may exceed the limit, in bytes.
+    pub fn reserve(self) -> u64 {
+        MIN_RESERVE.max(self.limit / RESERVE_PART)
+    }
+
+    /// Whether 80 % of the limit are used, or more.
+    pub fn is_nearly_full(self) -> bool {
+        u128::from(self.used()) * 100 >= u128::from(self.limit) * NEARLY_FULL_PERCENT
+    }
+
+    /// Whether the users' data must not grow.
+    pub fn is_full(self) -> bool {
+        self.used() >= self.limit
+    }
+
+    /// Whether the daemon's own data must not grow either. What users hold beyond the limit does not count: it was
+    /// written at the same moment, or before the limit was lowered.
+    pub fn is_reserve_spent(self) -> bool {
+        self.users.min(self.limit) + self.daemon >= self.limit.saturating_add(self.reserve())
+    }
+}
+
+impl Member {
+    /// How full the store is.
+    pub fn room(&self) -> Room {
+        let LiveBytes { users, daemon } = self.store().live();
+        Room {
+            users,
+            daemon,
+            limit: self.0.limits.max_live_bytes,
+        }
+    }
+
+    /// Refuses a transaction that needs room where there is none. Deletes need none, and neither does the renewal of
+    /// a lease.
+    pub(crate) fn check_room(&self, txn: &Txn) -> Result<(), Error> {
+        let room = self.room();
+        if !room.is_full() {
+            return Ok(());
+        }
+        let limit = match self.store().grown_by(txn) {
+            Some(Owner::Users) => room.limit,
+            Some(Owner::Daemon) if room.is_reserve_spent() => room.limit + room.reserve(),
+            _ => return Ok(()),
+        };
+        Err(Error::StoreFull {
+            live_bytes: room.used(),
+            limit,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_daemon_spends_the_reserve() {
+        const LIMIT: u64 = 1_000 << 20;
+        let state = |users, daemon| {
+            let limit = LIMIT;
+            let room = Room { users, daemon, limit };
+            [room.is_nearly_full(), room.is_full(), room.is_reserve_spent()]
+        };
+        assert_eq!(state(LIMIT / 10 * 8 - 2, 1), [false, false, false]);
+        assert_eq!(state(LIMIT / 10 * 8 - 1, 1), [true, false, false]);
+        assert_eq!(state(LIMIT - 1, 1), [true, true, false]);
+        assert_eq!(state(LIMIT * 5, LIMIT / 8 - 1), [true, true, false]);
+        assert_eq!(state(LIMIT / 2, LIMIT / 2), [true, true, false]);
+        assert_eq!(state(LIMIT, LIMIT / 8), [true, true, true]);
+        assert_eq!(state(0, LIMIT + LIMIT / 8), [true, true, true]);
+    }
+}
