@@ -25,6 +25,7 @@ use tokio_rustls::client::TlsStream;
 
 use crate::access::{Ran, ran};
 
+mod clocks;
 mod operators;
 
 /// The host of the network that belongs to nobody of the group.

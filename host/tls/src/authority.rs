@@ -31,6 +31,8 @@ impl Authority {
     pub fn found(common_name: &str) -> Result<Self, TlsError> {
         let key = KeyPair::generate()?;
         let mut params = params(common_name, &[], SystemTime::now() + AUTHORITY_LIFETIME)?;
+        // It is not issued again, so it must be valid although the founder's clock was ahead.
+        params.not_before = rcgen::date_time_ymd(2020, 1, 1);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.extended_key_usages.clear();

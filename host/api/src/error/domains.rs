@@ -72,7 +72,9 @@ impl From<TrustError> for ApiError {
             TrustError::Document(DocumentError::Store(store)) => return store.clone().into(),
             TrustError::NoAuthority => (StatusCode::SERVICE_UNAVAILABLE, "no_authority"),
             TrustError::Rotating { .. } => (StatusCode::CONFLICT, "rotating"),
-            TrustError::NotInvited => (StatusCode::FORBIDDEN, "not_invited"),
+            TrustError::NotInvited | TrustError::Expired { .. } | TrustError::Clocks(_) => {
+                (StatusCode::FORBIDDEN, "not_invited")
+            }
             TrustError::Used { .. } => (StatusCode::CONFLICT, "invitation_used"),
             TrustError::NotStandingBy => (StatusCode::FORBIDDEN, "not_standing_by"),
             TrustError::Tls(_) | TrustError::Document(_) => {

@@ -96,15 +96,18 @@ impl Member {
     /// Accepts a daemon that was invited. It may ask again as long as the invitation lasts.
     ///
     /// # Errors
-    /// [`TrustError::NotInvited`] and [`TrustError::Used`]; and the group's own errors, such as an id that is
-    /// taken.
+    /// [`TrustError::NotInvited`], [`TrustError::Expired`] and [`TrustError::Used`];
+    /// and the group's own errors, such as an id that is taken.
     pub async fn accept(
         &self,
         application: &Application,
         remote: IpAddr,
     ) -> Result<Admission, TrustError> {
         let accepted = until_settled(|| async { self.try_accept(application).await }).await;
-        if let Err(error @ (TrustError::NotInvited | TrustError::Used { .. })) = &accepted {
+        if let Err(
+            error @ (TrustError::NotInvited | TrustError::Expired { .. } | TrustError::Used { .. }),
+        ) = &accepted
+        {
             self.0.strangers.refused(remote, error);
         }
         accepted
@@ -114,11 +117,16 @@ impl Member {
         let key = key(&application.secret);
         let documents = Documents::new(self.clone(), Space::System);
         let stored = documents.load::<Invited>(&key, Consistency::Linearizable);
-        let stored = stored.await?.filter(|it| {
-            application.secret.is(&it.document.hash) && it.document.expires_ms > now_ms()
-        });
+        let stored = stored.await?;
+        let stored = stored.filter(|it| application.secret.is(&it.document.hash));
         let stored = stored.ok_or(TrustError::NotInvited)?;
         let (mut invited, revision) = (stored.document, stored.modified);
+        if invited.expires_ms <= now_ms() {
+            return Err(TrustError::Expired {
+                id: self.id(),
+                at_ms: invited.expires_ms,
+            });
+        }
         if let Some(used) = &invited.used
             && !application.joiner.is(&used.joiner)
         {
@@ -168,6 +176,7 @@ impl Member {
             key: key.to_text(),
             authorities: authorities.document,
             learner,
+            clock_ms: Some(now_ms()),
         })
     }
 }
@@ -245,7 +254,8 @@ mod tests {
         let expired = invite(&member, 0).await;
         for secret in [Secret::random(), expired.secret] {
             let refused = member.accept(&application(&secret), here).await.err();
-            assert!(matches!(refused, Some(TrustError::NotInvited)));
+            let said = refused.unwrap().to_string();
+            assert!(said.contains("not valid") && said.contains("clocks"), "{said}");
         }
         member.shutdown().await.unwrap();
     }

@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::peers::dial;
+use crate::tls::clocks;
 
 /// Longer than a member waits for a leader, so that its answer arrives.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -28,6 +29,9 @@ pub(super) enum PostError {
     /// Another certificate than the expected one was presented. Nothing was sent.
     #[error("it presents another certificate: {0}")]
     Stranger(String),
+    /// Its certificate is not valid at this machine's time. Nothing was sent.
+    #[error("{0}")]
+    Clocks(String),
     /// The daemon's own error.
     #[error("{message}")]
     Refused { status: u16, message: String },
@@ -74,9 +78,10 @@ async fn exchange(
     let config = pinned(expected).map_err(|error| unreachable(error.into()))?;
     let name = ServerName::try_from(ANY_MEMBER).map_err(|error| unreachable(error.into()))?;
     let stream = dial::secure(addr, name, &Arc::new(config)).await;
-    let stream = stream.map_err(|error| match dial::is_stranger(&error) {
-        true => PostError::Stranger(error.to_string()),
-        false => unreachable(error.into()),
+    let stream = stream.map_err(|error| match clocks::explain(&error) {
+        Some(reason) => PostError::Clocks(reason),
+        None if dial::is_stranger(&error) => PostError::Stranger(error.to_string()),
+        None => unreachable(error.into()),
     })?;
     let answered = async {
         let (mut sender, connection) =

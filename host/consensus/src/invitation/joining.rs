@@ -86,6 +86,10 @@ pub(crate) async fn join(
                         reason,
                     });
                 }
+                PostError::Clocks(reason) => {
+                    let reason = format!("the member at {addr} is not trusted, because {reason}");
+                    stranger = Some(StartError::Certificates { reason });
+                }
                 error if round % REMIND_EVERY == 0 => {
                     tracing::warn!(%addr, %error, "waiting for the group to answer");
                 }
@@ -116,6 +120,9 @@ fn enter(
     invitation: &Invitation,
     admission: Admission,
 ) -> Result<Group, StartError> {
+    // The invitation stays this directory's, so the next start can use it.
+    let clocks = admission.check_clock();
+    clocks.map_err(|reason| StartError::Certificates { reason })?;
     let key = ClusterKey::from_text(&admission.key)
         .ok_or_else(|| StartError::Raft("the group handed out a key of a wrong length".into()))?;
     let mut file = MemberFile::new(admission.id, incarnation, Some(admission.cluster));

@@ -22,7 +22,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use crate::clock::now_ms;
 use crate::tls::authorities::Authorities;
+use crate::tls::clocks;
 
 pub(crate) use accepting::{ending_by, newcomers};
 pub use code::{BadCode, Invitation, StandbyCode};
@@ -64,11 +66,20 @@ pub struct Admission {
     authorities: Authorities,
     /// Whether the member stays a learner.
     learner: bool,
+    /// The group's time, in milliseconds since 1970.
+    #[serde(default)]
+    clock_ms: Option<u64>,
 }
 
 impl Admission {
     /// The new member's id.
     pub fn id(&self) -> MemberId {
         self.id
+    }
+
+    /// Checks that the group would accept a certificate that this machine issues now.
+    fn check_clock(&self) -> Result<(), String> {
+        let theirs = self.clock_ms;
+        theirs.map_or(Ok(()), |theirs| clocks::compare(now_ms(), theirs))
     }
 }

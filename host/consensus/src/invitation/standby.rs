@@ -128,6 +128,7 @@ impl Member {
             // From now on the store alone says whom to trust.
             return Ok(());
         }
+        admission.check_clock().map_err(TrustError::Clocks)?;
         if group.cluster().is_none() {
             group.enter(admission.cluster, key).map_err(failed)?;
             tracing::info!(cluster = %admission.cluster, "added to a group");

@@ -261,6 +261,9 @@ impl Link {
         deadline: tokio::time::Instant,
     ) -> Result<Arc<Connection>, (String, Option<String>)> {
         let connection = self.dial(addr).await.map_err(|error| {
+            if let Some(reason) = crate::tls::clocks::explain(&error) {
+                return (reason.clone(), Some(reason));
+            }
             let refusal = dial::is_stranger(&error)
                 .then(|| format!("what answers there has no certificate of this group: {error}"));
             (error.to_string(), refusal)

@@ -72,6 +72,14 @@ impl Group {
         Ok(self.tls.install(identity, trusted)?)
     }
 
+    /// Whether this member's certificate fits the present time.
+    pub(crate) fn has_current_certificate(&self) -> bool {
+        let credentials = self.tls.credentials();
+        let identity = credentials.group.identity.as_ref();
+        let facts = identity.and_then(|identity| Facts::of(identity.certificate()).ok());
+        facts.is_some_and(|facts| is_current(&facts, now_ms()))
+    }
+
     /// The authority with which this member has founded its group, until the store has it.
     pub(crate) fn founded(&self) -> Result<Option<Authorities>, StartError> {
         let founded = self.dir.tls()?.founded()?;
@@ -93,12 +101,17 @@ impl Group {
     }
 }
 
-/// Whether a certificate was issued by this authority for these names, and more than a third of its lifetime
-/// is left.
+/// Whether a certificate was issued by this authority for these names, and is current.
 fn is_good(identity: &Identity, names: &[String], signing: Fingerprint, now_ms: u64) -> bool {
-    let third_ms = MEMBER_LIFETIME.as_secs() * 1_000 / 3;
-    let lasts = |facts: Facts| facts.names == names && facts.expires_ms > now_ms + third_ms;
+    let lasts = |facts: Facts| facts.names == names && is_current(&facts, now_ms);
     identity.issuer() == Some(signing) && Facts::of(identity.certificate()).is_ok_and(lasts)
+}
+
+/// Whether a certificate has begun, and more than a third of its lifetime is left. One that was issued while the
+/// clock was ahead has not begun.
+fn is_current(facts: &Facts, now_ms: u64) -> bool {
+    let third_ms = MEMBER_LIFETIME.as_secs() * 1_000 / 3;
+    facts.begins_ms <= now_ms && facts.expires_ms > now_ms + third_ms
 }
 
 fn distinct(names: impl Iterator<Item = String>) -> Vec<String> {
@@ -130,6 +143,7 @@ mod tests {
         let now = now_ms();
         assert!(is_good(&identity, &names, by_one, now + 59 * day_ms));
         assert!(!is_good(&identity, &names, by_one, now + 61 * day_ms));
+        assert!(!is_good(&identity, &names, by_one, now - 70 * day_ms));
         assert!(!is_good(&identity, &["b".to_owned()], by_one, now));
         assert!(!is_good(&identity, &names, by_other, now));
     }

@@ -3,6 +3,7 @@
 use portolan_store::MemberId;
 use portolan_tls::TlsError;
 
+use super::clocks::span;
 use crate::clock::now_ms;
 use crate::documents::{DocumentError, LostRace};
 use crate::error::Error;
@@ -25,9 +26,25 @@ pub enum TrustError {
     /// No such invitation, or no longer.
     #[error(
         "this invitation is not valid: it has expired, or is another group's. Print a new one with `portolan \
-         member invite`"
+         member invite`. If it is new already, compare the clocks of the members"
     )]
     NotInvited,
+    /// The invitation has ended, according to the member that was asked.
+    #[error(
+        "this invitation is not valid: it has expired, {} ago by the clock of member {id}. Print a new one with \
+         `portolan member invite`. If it is not that old, the clocks of that member and of the one that printed \
+         it differ: set them",
+        ago(*at_ms)
+    )]
+    Expired {
+        /// The member that was asked.
+        id: MemberId,
+        /// The invitation's end, in milliseconds since 1970.
+        at_ms: u64,
+    },
+    /// The clocks of a standby and of its group are too far apart.
+    #[error("{0}")]
+    Clocks(String),
     /// Another daemon has used the invitation.
     #[error(
         "this invitation was used by member {id} at {address}, {} ago, and works once. Print a new one with \
@@ -66,9 +83,5 @@ impl LostRace for TrustError {
 }
 
 fn ago(at_ms: u64) -> String {
-    let seconds = now_ms().saturating_sub(at_ms) / 1_000;
-    match seconds / 60 {
-        0 => format!("{seconds} s"),
-        minutes => format!("{minutes} min"),
-    }
+    span(now_ms().saturating_sub(at_ms) / 1_000)
 }

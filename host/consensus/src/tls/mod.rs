@@ -11,6 +11,7 @@
 
 pub(crate) mod authorities;
 pub(crate) mod certify;
+pub(crate) mod clocks;
 pub(crate) mod credentials;
 pub(crate) mod error;
 pub(crate) mod files;

@@ -21,8 +21,6 @@ const REPORTS: &str = "tls/members/";
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after a change that the group did not take.
 const RETRY: Duration = Duration::from_secs(1);
-/// How often a member checks its certificate although no authority has changed.
-const RECHECK: Duration = Duration::from_secs(3_600);
 /// How often the leader removes what has expired.
 const TIDY: Duration = Duration::from_secs(60);
 
@@ -85,8 +83,8 @@ pub(crate) async fn run(member: WeakMember, stop: CancellationToken) {
 /// What is remembered from one round to the next.
 #[derive(Default)]
 struct Upkeep {
-    /// The last authorities that the member has followed, and when.
-    followed: Option<(Revision, Instant)>,
+    /// The last authorities that the member has followed.
+    followed: Option<Revision>,
     /// The last problem that was logged.
     logged: String,
     tidied: Option<Instant>,
@@ -111,16 +109,14 @@ impl Upkeep {
     }
 
     fn follow(&mut self, group: &Group, stored: &Stored<Authorities>) {
-        let is_followed = self
-            .followed
-            .is_some_and(|(revision, at)| revision == stored.modified && at.elapsed() < RECHECK);
-        if is_followed {
+        // In every round, because the clock may have been set.
+        if self.followed == Some(stored.modified) && group.has_current_certificate() {
             return;
         }
         let followed = group.trust(&stored.document);
         // What the founder kept until now is in the store.
         match followed.and_then(|()| group.dir.tls()?.forget_founded()) {
-            Ok(()) => self.followed = Some((stored.modified, Instant::now())),
+            Ok(()) => self.followed = Some(stored.modified),
             Err(error) => self.log(error.to_string()),
         }
     }
