@@ -15,6 +15,8 @@ use crate::command_line::portolan;
 use crate::dns::{bind, in_sync, want_accepted};
 use crate::stage::{CLUSTER, RealStage};
 
+mod new_group;
+
 const ZONE: &str = "example.com";
 const KEY_ID: &str = "LTAI-of-a-test";
 const SECRET: &str = "the-secret-of-a-test-account";

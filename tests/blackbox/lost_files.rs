@@ -26,14 +26,14 @@ async fn has_keys(member: &Daemon, name: &str) {
     assert_eq!(kept, KEYS, "member {} lost acknowledged keys", member.id());
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     let mut copy = Command::new("cp");
     copy.arg("-a").arg(from).arg(to);
     assert!(copy.status().unwrap().success());
 }
 
 /// Replaces `data` with the copy.
-fn put_back(copy_of: &Path, data: &Path) {
+pub(crate) fn put_back(copy_of: &Path, data: &Path) {
     fs::remove_dir_all(data).unwrap();
     copy(copy_of, data);
 }

@@ -54,6 +54,7 @@ mod peers;
 mod questions;
 mod read_gate;
 mod recover;
+mod refounding;
 mod relocation;
 mod restore;
 mod returning;
@@ -101,6 +102,7 @@ pub use portolan_store::{
 };
 pub use questions::AskError;
 pub use recover::Recovery;
+pub use refounding::NewGroup;
 pub use relocation::Relocation;
 pub use restore::Restoration;
 pub use room::Room;

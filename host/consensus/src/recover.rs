@@ -1,10 +1,8 @@
 //! Recovery of a group that has lost its majority for good: one stopped directory becomes a new group.
 //!
-//! The directory's log gets one more entry, which makes this member the only one. When it starts, it elects
-//! itself and commits everything in its log. The new group has another id, so that a member of the old
-//! group that comes back is a stranger and does not interfere.
+//! Everything in the directory's log is applied to its checkpoint, which then has this member as the only one. The
+//! new group has another id, so that a member of the old group that comes back is a stranger and does not interfere.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,13 +10,14 @@ use std::sync::Arc;
 use openraft::alias;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use openraft::vote::{RaftLeaderId, RaftVote};
-use portolan_store::raft::{Entry, LogId, Membership, Payload, TypeConfig, Vote};
-use portolan_store::{Checkpoint, ClusterId, MemberId, MemberNode};
+use portolan_store::raft::{LogId, TypeConfig, Vote};
+use portolan_store::{Checkpoint, ClusterId, MemberId, MemberNode, Revision, State};
 
 use crate::data_dir::{DataDir, MemberFile};
 use crate::error::StartError;
 use crate::log::{Location, LogStore};
 use crate::options::RaftOptions;
+use crate::refounding::{self, NewGroup};
 use crate::telemetry::Telemetry;
 use crate::versions::Versions;
 
@@ -31,7 +30,8 @@ pub struct Recovery {
     vote: Option<Vote>,
     last: LogId,
     committed: Option<LogId>,
-    membership: Membership,
+    /// With every entry of the log, committed or not.
+    state: State,
 }
 
 impl Recovery {
@@ -52,53 +52,55 @@ impl Recovery {
             chunk_bytes,
             Arc::new(unmeasured),
         )?;
-        let (_, state) = Checkpoint::open(&dir.state())
+        let (_, mut state) = Checkpoint::open(&dir.state())
             .map_err(|error| StartError::Raft(format!("the checkpoint cannot be read: {error}")))?;
+        if let Some(purged) = log.purged().filter(|purged| Some(*purged) > state.applied) {
+            return Err(StartError::LostCheckpoint {
+                checkpoint: dir.state(),
+                data: data.to_path_buf(),
+                purged: purged.index,
+                reason: "recovery asks none".into(),
+            });
+        }
+        let applied = state.applied;
         let read = StartError::io("read the raft log in", dir.log());
-        let (vote, committed, bounds, in_log) = async {
-            let bounds = log.get_log_state().await?;
-            let in_log = last_membership(&mut log).await?;
-            std::io::Result::Ok((
-                log.read_vote().await?,
-                log.read_committed().await?,
-                bounds,
-                in_log,
-            ))
+        let (vote, committed) = async {
+            replay(&mut log, &mut state).await?;
+            std::io::Result::Ok((log.read_vote().await?, log.read_committed().await?))
         }
         .await
         .map_err(read)?;
-        let last = bounds
-            .last_log_id
-            .ok_or_else(|| StartError::NothingToRecover {
-                path: data.to_path_buf(),
-            })?;
+        let last = state.applied.ok_or_else(|| StartError::NothingToRecover {
+            path: data.to_path_buf(),
+        })?;
         Ok(Self {
             dir,
             file,
             log,
             vote,
             last,
-            committed: committed.max(state.applied),
-            membership: in_log.unwrap_or_else(|| state.membership.membership().clone()),
+            committed: committed.max(applied),
+            state,
         })
     }
 
     /// Makes the directory a group of one, reached at `advertise` or, without it, at the member's previous
-    /// address. Returns the new group's id.
+    /// address.
     ///
     /// # Errors
     /// When the directory cannot be written. It is safe to try again.
-    pub async fn carry_out(mut self, advertise: Option<String>) -> Result<String, StartError> {
+    pub async fn carry_out(mut self, advertise: Option<String>) -> Result<NewGroup, StartError> {
         let id = self.file.id;
-        let known = self.membership.get_node(&id).map(|node| node.addr.clone());
-        let addr = advertise.or(known).ok_or_else(|| {
+        let known = self.state.membership.membership().get_node(&id);
+        let addr = advertise.or(known.map(|node| node.addr.clone())).ok_or_else(|| {
             StartError::Options(format!(
                 "member {id} is not in the membership that it knows: say with --advertise where it is reached"
             ))
         })?;
         let cluster = ClusterId::random();
+        let group = NewGroup::found(&self.dir, cluster, &self.dir.read_key()?)?;
         // The new identity first. With it the member reaches nobody of the old group, and it can do nothing
-        // before it has the entry below.
+        // before it has the checkpoint below.
         self.file.cluster = Some(cluster);
         self.file.founding = false;
         self.file.alone = false;
@@ -114,49 +116,35 @@ impl Recovery {
             .term
             .max(self.vote.map_or(0, |vote| vote.leader_id().term));
         let leader = alias::LeaderIdOf::<TypeConfig>::new(term, id);
+        let vote = Vote::from_leader_id(leader, false);
+        let saved = self.log.save_vote(&vote).await;
+        saved.map_err(StartError::io("write the raft log in", self.dir.log()))?;
         let node = MemberNode::new(addr, self.file.incarnation);
-        let alone = Membership::new(vec![[id].into()], BTreeMap::from([(id, node)]))
-            .map_err(|error| StartError::Raft(error.to_string()))?;
-        let entry = Entry {
-            log_id: LogId::new(leader, self.last.index + 1),
-            payload: Payload::Membership(alone),
-        };
-        let log = self.dir.log();
-        async {
-            self.log
-                .save_vote(&Vote::from_leader_id(leader, false))
-                .await?;
-            self.log.append_by_hand(entry).await
-        }
-        .await
-        .map_err(StartError::io("write the raft log in", log))?;
-        Ok(cluster.to_string())
+        let revision = Revision(self.last.index);
+        refounding::write_state(&self.dir, self.state, (id, node), term, revision)?;
+        Ok(group)
     }
 
     fn others(&self) -> impl Iterator<Item = (&MemberId, &MemberNode)> {
-        self.membership
-            .nodes()
-            .filter(|(id, _)| **id != self.file.id)
+        let nodes = self.state.membership.membership().nodes();
+        nodes.filter(|(id, _)| **id != self.file.id)
     }
 }
 
-/// The last membership in the log, committed or not.
-async fn last_membership(log: &mut LogStore) -> std::io::Result<Option<Membership>> {
-    let bounds = log.get_log_state().await?;
-    let mut next = bounds.last_purged_log_id.map_or(0, |id| id.index + 1);
-    let end = bounds.last_log_id.map_or(0, |id| id.index + 1);
-    let mut found = None;
-    while next < end {
-        let entries = log.limited_get_log_entries(next, end).await?;
-        let Some(last) = entries.last() else { break };
-        next = last.log_id.index + 1;
-        for entry in entries {
-            if let Payload::Membership(membership) = entry.payload {
-                found = Some(membership);
-            }
+/// Applies the entries of the log that the state lacks, committed or not.
+async fn replay(log: &mut LogStore, state: &mut State) -> std::io::Result<()> {
+    while let Some(last) = log.last().filter(|last| Some(*last) > state.applied) {
+        let next = state.applied.map_or(0, |id| id.index + 1);
+        let entries = log.limited_get_log_entries(next, next.max(last.index + 1));
+        let entries = entries.await?;
+        if entries.first().map(|entry| entry.log_id.index) != Some(next) {
+            return Err(std::io::Error::other(format!("entry {next} is missing")));
+        }
+        for entry in &entries {
+            state.apply_entry(entry, drop);
         }
     }
-    Ok(found)
+    Ok(())
 }
 
 /// Describes what the directory holds, what recovery does, and what may be lost by it.
@@ -196,6 +184,11 @@ impl fmt::Display for Recovery {
                 committed + 1
             )?;
         }
+        writeln!(
+            f,
+            "- Revisions jump ahead by {}, so that none is given out twice. Watches must list their keys again.",
+            refounding::AHEAD
+        )?;
         write!(
             f,
             "- The other members never belong to it: if one of them still runs, or comes back, there are two \
@@ -207,6 +200,9 @@ impl fmt::Display for Recovery {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use portolan_store::raft::{Entry, Membership, Payload};
     use portolan_store::{Consistency, Incarnation, Space, Txn};
 
     use super::*;
@@ -225,7 +221,9 @@ mod tests {
         // The last thing in the log: member 2 becomes a voter, which it never confirmed.
         let stuck = Recovery::examine(data.path()).await.unwrap();
         let mut nodes: BTreeMap<_, _> = stuck
+            .state
             .membership
+            .membership()
             .nodes()
             .map(|(id, it)| (*id, it.clone()))
             .collect();

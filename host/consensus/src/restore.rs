@@ -4,29 +4,21 @@
 //! checkpoint's revision when the member starts, as it does after a snapshot. The new group has an id of its
 //! own, so members of the old one that come back are strangers and do not interfere.
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use openraft::alias;
-use openraft::vote::RaftLeaderId;
 use portolan_seal::ClusterKey;
-use portolan_store::raft::{LogId, Membership, StoredMembership, TypeConfig};
 use portolan_store::{
-    Checkpoint, CheckpointError, ClusterId, Incarnation, Key, MemberId, MemberNode, Record,
-    Revision, Space, State,
+    ClusterId, Incarnation, Key, MemberId, MemberNode, Record, Revision, Space, State,
 };
 
 use crate::data_dir::{DataDir, MemberFile};
 use crate::error::StartError;
+use crate::refounding::{self, NewGroup};
 
 /// What the store knows of the old group's members, by the beginnings of its keys in the space `system`. The
 /// new group has other members, certificates and keys.
 const OF_MEMBERS: [&str; 4] = ["members/", "runs/", "tls/", "cluster-key"];
-
-/// How far the revisions of the new group are ahead. The old group may have gone on after its data was saved,
-/// and a client that remembers a revision from that time must not take another change for it.
-const AHEAD: u64 = 1 << 24;
 
 /// What a file system itself puts into an empty directory.
 const NO_DATA: [&str; 2] = ["LOCK", "lost+found"];
@@ -77,44 +69,31 @@ impl Restoration {
     }
 
     /// Founds the group: `data` becomes the directory of its only member, which is reached at `advertise`.
-    /// `revision` is that of the data. Returns the group's id.
+    /// `revision` is that of the data.
     ///
     /// # Errors
     /// When the directory is not empty or cannot be written. What was begun must be removed before the next
     /// attempt.
     pub fn found(
-        mut self,
+        self,
         data: &Path,
         id: MemberId,
         advertise: &str,
         revision: Revision,
         key: &ClusterKey,
-    ) -> Result<String, StartError> {
+    ) -> Result<NewGroup, StartError> {
         Self::check_empty(data)?;
         let dir = DataDir::open(data)?;
         let incarnation = Incarnation::random();
-        let nodes = BTreeMap::from([(id, MemberNode::new(advertise, incarnation))]);
-        let alone = Membership::new(vec![[id].into()], nodes)
-            .map_err(|error| StartError::Raft(error.to_string()))?;
+        let node = MemberNode::new(advertise, incarnation);
         // Term 0 is that of a founded group before its first election.
-        let founder = alias::LeaderIdOf::<TypeConfig>::new(0, id);
-        let applied = LogId::new(founder, revision.0 + AHEAD);
-        self.state.applied = Some(applied);
-        self.state.membership = StoredMembership::new(Some(applied), alone).into();
-
-        let write = |error: CheckpointError| match error {
-            CheckpointError::Io(error) => {
-                StartError::io("write the checkpoint in", dir.state())(error)
-            }
-            error => StartError::Raft(format!("the checkpoint cannot be written: {error}")),
-        };
-        let (mut checkpoint, _) = Checkpoint::open(&dir.state()).map_err(write)?;
-        checkpoint.rewrite(&self.state).map_err(write)?;
+        refounding::write_state(&dir, self.state, (id, node), 0, revision)?;
         dir.write_key(key)?;
-        // Last: without this file the directory belongs to no member.
         let cluster = ClusterId::random();
+        let group = NewGroup::found(&dir, cluster, key)?;
+        // Last: without this file the directory belongs to no member.
         dir.write_member(&MemberFile::new(id, incarnation, Some(cluster)))?;
-        Ok(cluster.to_string())
+        Ok(group)
     }
 }
 
@@ -149,14 +128,14 @@ mod tests {
         // The member keeps everything over a restart, with whatever its log holds by then.
         for round in 0..2 {
             let member = start_ready(data).await;
-            assert_eq!(member.group_id().as_ref(), Some(&group));
+            assert_eq!(member.group_id().as_ref(), Some(&group.id));
             assert_eq!(member.cluster_key().unwrap().ids(), key.ids());
             let read = |key| member.get(Space::User, key, Consistency::Linearizable);
             let kept = read("kept").await.unwrap().unwrap();
             assert!(kept.modified <= revision);
             assert_eq!(read("later").await.unwrap(), None);
             let written = member.txn(write(&format!("new-{round}"))).await.unwrap();
-            assert!(written.revision.0 > revision.0 + AHEAD);
+            assert!(written.revision.0 > revision.0 + refounding::AHEAD);
             member.shutdown().await.unwrap();
         }
     }

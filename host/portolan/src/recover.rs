@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use portolan_api::check_address;
-use portolan_consensus::{MemberId, Recovery, Relocation};
+use portolan_consensus::{MemberId, NewGroup, Recovery, Relocation};
 
 /// The flags of `portolan recover`.
 #[derive(Debug, Args)]
@@ -49,10 +49,11 @@ impl Recover {
             let recovery = Recovery::examine(&self.data).await?;
             eprintln!("{recovery}\n");
             self.confirm()?;
-            let group = recovery.carry_out(self.advertise).await?;
+            let NewGroup { id, authority } = recovery.carry_out(self.advertise).await?;
             eprintln!(
-                "The new group is {group}. Start this member as before, without --join; the others join it \
-                 with empty data directories."
+                "The new group is {id}. Start this member as before, without --join; the others join it \
+                 with empty data directories.\n\
+                 Its certificate authority is new. Give it to clients: PORTOLAN_CA={authority}"
             );
             Ok(())
         })

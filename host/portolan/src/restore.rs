@@ -55,6 +55,7 @@ impl Restore {
         let revision = summary.header.revision;
         let group = restoration.found(&self.data, self.id, &self.advertise, revision, &key)?;
 
+        let (group, authority) = (group.id, group.authority);
         let (data, id, address) = (self.data.display(), self.id, &self.advertise);
         let mut out = stdout();
         writeln!(
@@ -63,7 +64,8 @@ impl Restore {
         )?;
         writeln!(
             out,
-            "Start it at {address}, without --join; other members join it with empty data directories."
+            "Start it at {address}, without --join; other members join it with empty data directories.\n\
+             Its certificate authority is new. Give it to clients: PORTOLAN_CA={authority}"
         )?;
         if !secrets.is_empty() {
             let remedy = match has_old_key {

@@ -12,7 +12,7 @@ use imbl::OrdMap;
 use smol_str::SmolStr;
 
 use crate::live::{LiveBytes, Owner};
-use crate::raft::{LogId, Outcome, StoredMembership};
+use crate::raft::{Entry, LogId, Outcome, Payload, StoredMembership};
 use crate::row::Row;
 use crate::types::{Event, Key, Op, Page, Record, Revision, Scan, Space, Txn};
 
@@ -158,6 +158,19 @@ impl State {
         };
         if let Some(old) = old {
             *self.live.of(space, &key) -= row_bytes(&key, &old);
+        }
+    }
+
+    /// Applies a log entry, and passes each change to `changed`.
+    pub fn apply_entry(&mut self, entry: &Entry, changed: impl FnMut(Event)) -> Outcome {
+        self.applied = Some(entry.log_id);
+        match &entry.payload {
+            Payload::Blank => Outcome::Applied,
+            Payload::Membership(membership) => {
+                self.membership = StoredMembership::new(self.applied, membership.clone()).into();
+                Outcome::Applied
+            }
+            Payload::Normal(command) => self.apply(self.revision(), &command.0, changed),
         }
     }
 

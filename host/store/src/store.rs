@@ -7,7 +7,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
 use crate::live::{LiveBytes, Owner};
-use crate::raft::{Entry, LogId, Outcome, Payload, StoredMembership};
+use crate::raft::{Entry, LogId, Outcome, StoredMembership};
 use crate::snapshot::Image;
 use crate::state::{Changes, State};
 use crate::types::{Event, Key, MemberId, Page, Record, Revision, Scan, Space, Txn};
@@ -110,23 +110,10 @@ impl Store {
         let mut state = self.state.write();
         let mut unwritten = self.unwritten.lock();
         for entry in entries {
-            let outcome = match &entry.payload {
-                Payload::Blank => Outcome::Applied,
-                Payload::Membership(membership) => {
-                    state.membership =
-                        StoredMembership::new(Some(entry.log_id), membership.clone()).into();
-                    Outcome::Applied
-                }
-                Payload::Normal(command) => {
-                    let revision = Revision(entry.log_id.index);
-                    state.apply(revision, &command.0, |event| {
-                        unwritten.insert((event.space, event.key.clone()), event.record.clone());
-                        events.push(event);
-                    })
-                }
-            };
-            state.applied = Some(entry.log_id);
-            outcomes.push(outcome);
+            outcomes.push(state.apply_entry(entry, |event| {
+                unwritten.insert((event.space, event.key.clone()), event.record.clone());
+                events.push(event);
+            }));
         }
         let applied = state.revision().0;
         drop(unwritten);

@@ -69,6 +69,7 @@ impl LogStore {
     }
 
     /// Appends an entry to a log that no Raft core uses, and returns when it is on disk.
+    #[cfg(test)]
     pub(crate) async fn append_by_hand(&self, entry: Entry) -> io::Result<()> {
         let record = (StoredLogId(entry.log_id), StoredPayload(entry.payload));
         self.log.with(|log| log.append([record]))?;
