@@ -30,6 +30,13 @@ groups:
           summary: "{{ $labels.job }} has no leader with a majority, so nothing can be changed."
           runbook: docs/runbook.md#portolannoleader
 
+      - alert: PortolanDiverged
+        expr: max by (job, kind) (portolan_trouble{kind="diverged"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Members of {{ $labels.job }} have different histories, and have stopped serving."
+          runbook: docs/runbook.md#portolandiverged
+
       - alert: PortolanMemberUnavailable
         expr: |
           max by (job, kind) (portolan_trouble{kind=~"member-silent|member-behind|member-not-ready|member-removed|member-mix-up"}) > 0

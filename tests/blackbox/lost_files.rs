@@ -8,6 +8,8 @@ use std::time::Duration;
 use portolan_tests::{Cluster, Daemon, Setup, checkpoint_file, eventually, log_files};
 use tempfile::TempDir;
 
+mod old_copies;
+
 const KEYS: usize = 140;
 
 /// Files so small that there are several, and no checkpoint that would make up for a lost one.

@@ -19,6 +19,10 @@
   series:
     portolan_trouble{kind="no-quorum"}: {quiet: "0x59 1", firing: "1x60"}
 
+- alert: PortolanDiverged
+  series:
+    portolan_trouble{kind="diverged"}: {quiet: "0x60", firing: "1x60"}
+
 - alert: PortolanMemberUnavailable
   series:
     portolan_trouble{kind="member-mix-up"}: {quiet: "0x60", firing: "1x60"}

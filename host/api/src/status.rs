@@ -132,6 +132,7 @@ pub(crate) async fn report(state: &ApiState) -> Report {
     Report {
         not_ready: not_ready.map(|reason| reason.to_string()),
         removed: member.removed().map(|reason| reason.to_string()),
+        divergence: member.divergence(),
         group: member.view(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         features: member.versions().features,

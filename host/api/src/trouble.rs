@@ -81,6 +81,8 @@ kinds! {
     NoLeader = "no-leader",
     /// No majority of the voters answers the leader.
     NoQuorum = "no-quorum",
+    /// Members have committed different entries, so the group has stopped serving.
+    Diverged = "diverged",
     /// The leader does not hear a member.
     MemberSilent = "member-silent",
     /// A member answers the leader, and has lacked committed entries for 30 s or more.

@@ -7,11 +7,9 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use portolan_store::MemberId;
 use portolan_store::raft::LogId;
 
-use crate::error::StartError;
 use crate::group::Group;
 use crate::member::{Confirmed, Member, WeakMember};
 use crate::options::RaftOptions;
@@ -24,7 +22,8 @@ const TOPIC: &str = "confirmed";
 const PATIENCE: u32 = 5;
 /// How often a member asks its leader. What was confirmed since the last time is lost with that leader.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A torn tail costs at most this many entries; the leader sends them again.
+/// A log whose last record was torn may lack this many confirmed entries: a disk has lied about an fsync. The leader
+/// sends them again, and until then [`crate::history`] keeps the member from electing anybody without them.
 const TORN: u64 = 16;
 
 impl Member {
@@ -94,34 +93,24 @@ async fn ask_leader(member: &Member, leader: MemberId) -> Option<Confirmed> {
     postcard::from_bytes(&answer).ok()
 }
 
-fn patience(raft: &RaftOptions) -> Duration {
+/// How long a member waits for the answer of another one.
+pub(crate) fn patience(raft: &RaftOptions) -> Duration {
     let (heartbeat_ms, _) = raft.timing();
     PATIENCE * Duration::from_millis(heartbeat_ms)
 }
 
-/// Refuses a directory whose log ends, with entry `last`, before an entry that its member has confirmed.
-pub(crate) async fn check(group: &Group, last: u64, raft: &RaftOptions) -> Result<(), StartError> {
-    let patience = patience(raft);
-    let peers = group.peers();
-    let answers = peers
-        .iter()
-        .map(|(id, addr)| confirmed_by(group, *id, addr, patience));
-    let confirmed = join_all(answers).await.into_iter().flatten().max();
-    if confirmed.is_some_and(|confirmed| confirmed > last + TORN) {
-        return Err(StartError::OldCopy {
-            id: group.id,
-            data: group.dir.path().to_path_buf(),
-        });
-    }
-    Ok(())
+/// Whether a directory whose log ends with entry `last` is a copy from before an entry that its member has confirmed.
+pub(crate) fn has_forgotten(last: u64, was_torn: bool, confirmed: Option<u64>) -> bool {
+    let forgiven = if was_torn { TORN } else { 0 };
+    confirmed.is_some_and(|confirmed| confirmed > last + forgiven)
 }
 
-async fn confirmed_by(group: &Group, id: MemberId, addr: &str, patience: Duration) -> Option<u64> {
+/// Asks another member up to which entry this one has confirmed its log.
+pub(crate) async fn ask(group: &Group, link: &Link, patience: Duration) -> Option<u64> {
     let question = Question {
         topic: TOPIC.to_owned(),
         body: Vec::new(),
     };
-    let link = Link::to(addr).from(group).expecting(id, None);
     let answer = link.call(&question, patience).await.ok()?;
     let confirmed: Confirmed = postcard::from_bytes(&answer).ok()?;
     confirmed.get(&group.id).copied()

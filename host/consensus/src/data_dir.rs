@@ -14,6 +14,7 @@ use zeroize::Zeroizing;
 use crate::error::StartError;
 use crate::feature_level::FeatureLevel;
 use crate::files::write_atomically;
+use crate::history::Divergence;
 use crate::tls::files::TlsDir;
 
 /// The version of `member.json`. A new field needs no new one, if an older daemon may ignore and drop it.
@@ -59,6 +60,12 @@ pub(crate) struct MemberFile {
     /// The last run that began in this directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<Run>,
+    /// The runs that the group may remember as the last one, oldest first ([`crate::runs`]).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reported: Vec<Run>,
+    /// Set once the group is known to have two histories.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub divergence: Option<Divergence>,
     /// The group's feature level, once it was raised: what a daemon must have to read this directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub features: Option<FeatureLevel>,
@@ -86,6 +93,8 @@ impl MemberFile {
             moved: BTreeMap::new(),
             has_log: false,
             run: None,
+            reported: Vec::new(),
+            divergence: None,
             features: None,
         }
     }

@@ -9,6 +9,7 @@ use portolan_store::{ClusterId, Incarnation, MemberId, MemberNode};
 
 use crate::data_dir::{DataDir, MemberFile};
 use crate::error::StartError;
+use crate::history::History;
 use crate::options::Options;
 use crate::tls::credentials::Tls;
 use crate::versions::Versions;
@@ -25,6 +26,7 @@ pub(crate) struct Group {
     pub tls: Tls,
     /// What this member tells others about its version.
     pub versions: Versions,
+    pub history: History,
     state: RwLock<(MemberFile, Option<ClusterKey>)>,
     /// Whether the group has removed this member, and where its members are.
     removed: Mutex<Removal>,
@@ -55,6 +57,7 @@ impl Group {
             dir,
             tls: options.tls.clone(),
             versions: Versions::default(),
+            history: History::new(file.divergence.clone()),
             state: RwLock::new((file, key)),
             removed: Mutex::default(),
             mistaken: Mutex::default(),

@@ -43,6 +43,7 @@ impl Member {
 
     /// Fails unless this member leads, as far as it knows.
     pub(crate) fn check_leading(&self) -> Result<(), Error> {
+        self.check_history()?;
         let leadership = self.0.leadership.borrow();
         match leadership.is_self {
             true => Ok(()),
@@ -51,6 +52,7 @@ impl Member {
     }
 
     pub(crate) async fn write(&self, txn: std::sync::Arc<Txn>) -> Result<Revision, Error> {
+        self.check_history()?;
         self.check_room(&txn)?;
         admission::check(self, txn.bytes()).await?;
         let span = portolan_trace::child!("raft.replicate", changes = txn.ops.len());
@@ -146,6 +148,7 @@ impl Member {
 
     /// Asks a quorum whether this member still leads.
     pub(crate) async fn confirm_as_leader(&self) -> Result<u64, Error> {
+        self.check_history()?;
         let check = self.0.raft.get_read_linearizer(ReadPolicy::ReadIndex);
         let no_leader = Error::NoLeader {
             waited_ms: CONFIRM_TIMEOUT.as_millis() as u64,

@@ -36,6 +36,7 @@ mod group;
 mod group_view;
 mod handover;
 mod heartbeats;
+mod history;
 mod invitation;
 mod join;
 mod journal;

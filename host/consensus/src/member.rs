@@ -22,6 +22,7 @@ use crate::commit_times::CommitTimes;
 use crate::disk::DiskTrouble;
 use crate::error::{Error, StartError};
 use crate::group::Group;
+use crate::history::Witness;
 use crate::log::LogStore;
 use crate::options::{Limits, RaftOptions};
 use crate::peers::message::{Forward, ForwardReply};
@@ -50,6 +51,7 @@ pub(crate) struct Inner {
     pub raft: Raft,
     pub store: Arc<Store>,
     pub log: LogStore,
+    pub witness: Witness,
     pub checkpointer: Checkpointer,
     pub peers: Peers,
     pub options: RaftOptions,
@@ -196,6 +198,7 @@ impl Member {
     /// certainly did not happen; [`Error::UnknownOutcome`] when it may have.
     pub async fn txn(&self, txn: Txn) -> Result<Committed, Error> {
         self.check(&txn)?;
+        self.check_history()?;
         admission::check_ahead(self, txn.bytes()).await?;
         match self.submit(Forward::Write(Arc::new(txn))).await? {
             ForwardReply::Written(revision) => Ok(Committed { revision }),
@@ -255,6 +258,9 @@ impl Member {
         if let Some(removed) = self.removed() {
             return Err(NotReady(removed.to_string()));
         }
+        if let Some(reason) = self.divergence() {
+            return Err(NotReady(reason));
+        }
         if let Some(trouble) = self.disk_trouble() {
             return Err(NotReady(trouble.to_string()));
         }
@@ -274,6 +280,10 @@ impl Member {
     }
 
     fn why_it_waits(&self) -> NotReady {
+        let lack = self.group().history.lack();
+        if let Some(reason) = lack.filter(|_| !self.hears_leader(SILENCE)) {
+            return NotReady(reason);
+        }
         let leader = self.leadership().borrow().leader;
         NotReady(match leader {
             Some(leader) if leader != self.id() && !self.hears_leader(SILENCE) => format!(
@@ -365,7 +375,10 @@ impl Member {
         if consistency == Consistency::Stale {
             return Ok(());
         }
+        self.check_history()?;
         let index = self.0.gate.index().await?;
+        // The leader of another history may have answered.
+        self.check_history()?;
         self.applied(index).await
     }
 

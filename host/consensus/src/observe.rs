@@ -55,7 +55,11 @@ pub(crate) async fn follow_leadership(
             leadership.send_replace(now);
         }
         follow_membership(&raft, &group, &peers);
-        if server.changed().await.is_err() {
+        let changed = tokio::select! {
+            changed = server.changed() => changed,
+            () = group.history.standing.notified() => Ok(()),
+        };
+        if changed.is_err() {
             leadership.send_replace(Leadership {
                 term: now.term,
                 ..Leadership::default()
@@ -81,7 +85,8 @@ fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
     if node.is_some_and(|node| node.addr == group.advertise) {
         group.is_known_here();
     }
-    raft.runtime_config().elect(has_vote(membership, group));
+    let may_stand = has_vote(membership, group) && group.history.may_stand();
+    raft.runtime_config().elect(may_stand);
     // A leader without other members has nothing to time.
     let needs_ticks = metrics.state != ServerState::Leader || membership.nodes().count() > 1;
     raft.runtime_config()

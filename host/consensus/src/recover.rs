@@ -108,6 +108,7 @@ impl Recovery {
         self.file.learner = false;
         self.file.peers.clear();
         self.file.moved.clear();
+        let divergence = self.file.divergence.take();
         self.dir.write_member(&self.file)?;
 
         let term = 1 + self
@@ -120,9 +121,52 @@ impl Recovery {
         let saved = self.log.save_vote(&vote).await;
         saved.map_err(StartError::io("write the raft log in", self.dir.log()))?;
         let node = MemberNode::new(addr, self.file.incarnation);
-        let revision = Revision(self.last.index);
+        let elsewhere = divergence.map_or(0, |it| it.keep.entry.max(it.other_entry));
+        let revision = Revision(self.last.index.max(elsewhere));
         refounding::write_state(&self.dir, self.state, (id, node), term, revision)?;
         Ok(group)
+    }
+
+    /// The first entry of the last leader, as far back as the log reaches.
+    fn last_term_begins(&self) -> u64 {
+        let leader = self.last.committed_leader_id();
+        let is_of_leader = |index| {
+            let entry = self.log.entry(index);
+            entry.is_some_and(|entry| entry.log_id.committed_leader_id() == leader)
+        };
+        let (mut from, mut to) = (0, self.last.index);
+        while from < to {
+            let middle = from.midpoint(to);
+            match is_of_leader(middle) {
+                true => to = middle,
+                false => from = middle + 1,
+            }
+        }
+        to
+    }
+
+    /// Which directory to take.
+    fn advice(&self) -> String {
+        let Some(divergence) = &self.file.divergence else {
+            return "Run this without --yes on each directory that is left, and take the one whose log ends last: \
+                    compare the term first, then the entry. But if one with a lower term knows an entry to be \
+                    committed at or after which the higher term begins, take that one: an old copy of a directory \
+                    has voted, and the higher term lacks acknowledged writes."
+                .to_owned();
+        };
+        let (keep, other) = (&divergence.keep, divergence.other);
+        match keep.id == self.file.id {
+            true => format!(
+                "The group has two histories. TAKE THIS DIRECTORY: it has acknowledged writes that member {other} \
+                 has gone on without. What member {other} has taken since is lost."
+            ),
+            false => format!(
+                "The group has two histories. DO NOT TAKE THIS DIRECTORY, but {} of member {} at {}: it has \
+                 acknowledged writes, up to entry {}, that member {other} has gone on without. Take member \
+                 {other}'s only if what it has taken since matters more.",
+                keep.data, keep.id, keep.addr, keep.entry
+            ),
+        }
     }
 
     fn others(&self) -> impl Iterator<Item = (&MemberId, &MemberNode)> {
@@ -161,11 +205,14 @@ impl fmt::Display for Recovery {
         )?;
         writeln!(
             f,
-            "Its log ends with entry {last} of term {term}; it knows that entry {committed} is committed."
+            "Its log ends with entry {last} of term {term}; it knows that entry {committed} is committed. That term \
+             begins no later than entry {}.",
+            self.last_term_begins()
         )?;
         for (id, node) in self.others() {
             writeln!(f, "Member {id} at {} is in that group, too.", node.addr)?;
         }
+        writeln!(f, "\n{}", self.advice())?;
         writeln!(
             f,
             "\nRecovery makes this directory a NEW GROUP with member {id} as its only member:"
@@ -173,8 +220,7 @@ impl fmt::Display for Recovery {
         writeln!(
             f,
             "- WRITES MAY BE LOST: what the others acknowledged and this directory never got is gone, and \
-             nothing here can tell how much that is. Take the directory whose log ends last: run this \
-             without --yes on each one that is left, and compare the term first, then the entry."
+             nothing here can tell how much that is."
         )?;
         if last > committed {
             writeln!(

@@ -94,8 +94,16 @@ mod tests {
         const LIMIT: u64 = 1_000 << 20;
         let state = |users, daemon| {
             let limit = LIMIT;
-            let room = Room { users, daemon, limit };
-            [room.is_nearly_full(), room.is_full(), room.is_reserve_spent()]
+            let room = Room {
+                users,
+                daemon,
+                limit,
+            };
+            [
+                room.is_nearly_full(),
+                room.is_full(),
+                room.is_reserve_spent(),
+            ]
         };
         assert_eq!(state(LIMIT / 10 * 8 - 2, 1), [false, false, false]);
         assert_eq!(state(LIMIT / 10 * 8 - 1, 1), [true, false, false]);

@@ -25,6 +25,7 @@ use crate::forward;
 use crate::founding::found_in;
 use crate::group::Group;
 use crate::heartbeats;
+use crate::history::{self, Witness};
 use crate::invitation;
 use crate::join;
 use crate::log::{Location, LogStore};
@@ -97,7 +98,7 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
 
     // The run is recorded before the member promises anything.
     let run = Run::after(group.file().run);
-    group.update(|file| file.run = Some(run))?;
+    group.update(|file| runs::begin(file, run))?;
 
     let log = open_log(&group, options.raft.log_chunk_bytes, telemetry.clone())?;
     let (checkpoint, state) = open_checkpoint(&group, &log).await?;
@@ -106,8 +107,6 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
     }
     upkeep::renew(&group, &state);
     upkeep::check(&group)?;
-    let last = log.last().max(state.applied).map_or(0, |id| id.index);
-    confirmed::check(&group, last, &options.raft).await?;
     let directories = Directories::of(group.dir.path(), [group.dir.log(), group.dir.state()])
         .map_err(StartError::io("look at", group.dir.path()))?;
 
@@ -128,7 +127,13 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
         .with_raft_state(|state| state.membership_state.effective().membership().clone())
         .await
         .map_err(|error| StartError::Raft(error.to_string()))?;
-    let old_address = match moving::check(&membership, &group).await {
+    let witness = Witness::new(group.clone(), log.clone(), store.clone());
+    let checked = async {
+        let old_address = moving::check(&membership, &group).await?;
+        history::check(&witness, &log, &options.raft).await?;
+        Ok(old_address)
+    };
+    let old_address = match checked.await {
         Ok(old_address) => old_address,
         Err(error) => {
             // It has taken no part in the group yet.
@@ -136,7 +141,8 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
             return Err(error);
         }
     };
-    raft.runtime_config().elect(has_vote(&membership, &group));
+    let may_stand = has_vote(&membership, &group) && group.history.may_stand();
+    raft.runtime_config().elect(may_stand);
 
     let (leadership_sender, leadership) = watch::channel(Leadership::default());
     let (disk_sender, disk) = watch::channel(None);
@@ -147,6 +153,7 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
         raft: raft.clone(),
         store,
         log,
+        witness,
         checkpointer: checkpointer.clone(),
         peers,
         options: options.raft,
@@ -170,6 +177,7 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
     };
     let member = Member(Arc::new(inner));
     member.answer_confirmed();
+    member.answer_history();
     member.answer_run();
     admission::answer(&member);
     returning::answer(&member);
@@ -196,6 +204,7 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
     ));
     tokio::spawn(runs::report(member.downgrade(), run));
     tokio::spawn(confirmed::follow(member.downgrade()));
+    tokio::spawn(history::follow(member.downgrade()));
     tokio::spawn(features::follow(member.downgrade()));
     tokio::spawn(voter_change::follow(member.downgrade()));
     tokio::spawn(forward::run_read_gate(member.downgrade(), gate_inbox));

@@ -80,6 +80,11 @@ impl Store {
         (state.applied, (*state.membership).clone())
     }
 
+    /// The last applied entry.
+    pub fn last_applied(&self) -> Option<LogId> {
+        self.state.read().applied
+    }
+
     /// Whether the membership has this member, as of the last applied entry.
     pub fn has_member(&self, id: MemberId) -> bool {
         let state = self.state.read();

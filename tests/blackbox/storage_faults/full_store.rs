@@ -30,12 +30,14 @@ async fn two_sites(client: &Client) -> Vec<TcpListener> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let body = json!({
-            "check": {"type": "tcp", "port": port, "interval_ms": 1_000, "timeout_ms": 900, "rise": 1, "fall": 2},
+            "check": {"type": "tcp", "port": port, "down_after": 2, "up_after": 1},
             "check_address": "127.0.0.1",
             "lines": [{"line": "default", "priority": site}],
             "addresses": {"ipv4": [format!("192.0.2.{site}")]},
         });
-        let reply = client.put(&format!("/api/v1/dns/sites/s{site}"), &body).await;
+        let reply = client
+            .put(&format!("/api/v1/dns/sites/s{site}"), &body)
+            .await;
         assert!(reply.status < 300, "{}", reply.complaint());
         listeners.push(listener);
     }
@@ -48,7 +50,9 @@ async fn two_sites(client: &Client) -> Vec<TcpListener> {
 async fn resolves_to(member: &Daemon, address: &str) {
     eventually(&format!("www is at {address}"), async || {
         let answer = dig(member.dns_address(), "www.example.com", "A");
-        (answer == [address]).then_some(()).ok_or(format!("{answer:?}"))
+        (answer == [address])
+            .then_some(())
+            .ok_or(format!("{answer:?}"))
     })
     .await;
 }
@@ -85,7 +89,10 @@ async fn a_store_that_users_have_filled_is_trouble_and_stops_neither_failovers_n
     let renewed = client.send("POST", &renew, &[], "").await.unwrap();
     assert_eq!(renewed.status, 200, "{}", renewed.complaint());
     verdict_is(json!([false, ["store-full"]])).await;
-    assert_eq!(member.sum("portolan_store_limit_bytes", "").await, LIMIT as f64);
+    assert_eq!(
+        member.sum("portolan_store_limit_bytes", "").await,
+        LIMIT as f64
+    );
 
     drop(sites.remove(0));
     resolves_to(&member, "192.0.2.2").await;

@@ -22,6 +22,9 @@ pub(crate) struct Report {
     /// Set if the group has removed this member; says where the group is.
     #[serde(default)]
     pub(crate) removed: Option<String>,
+    /// Set if the group has two histories; says which directory to recover from.
+    #[serde(default)]
+    pub(crate) divergence: Option<String>,
     pub(crate) group: GroupView,
     /// The daemon's version; empty if that version does not report it.
     #[serde(default)]
@@ -86,6 +89,10 @@ fn of_member(report: &Report) -> Vec<Trouble> {
     if let Some(reason) = &report.removed {
         return vec![Trouble::new(Kind::MemberRemoved, id, reason)];
     }
+    // It is why the member is not ready, and why there is no leader.
+    if let Some(reason) = &report.divergence {
+        return vec![Trouble::new(Kind::Diverged, "group", reason)];
+    }
     // A disk that fails is why its member is not ready: one trouble, not two.
     let is_told = troubles.iter().any(|trouble| trouble.kind == Kind::Disk);
     if let Some(reason) = report.not_ready.as_ref().filter(|_| !is_told) {
@@ -104,7 +111,7 @@ fn of_member(report: &Report) -> Vec<Trouble> {
 /// The troubles of the group, as the answering member sees them.
 pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
     let mut troubles = own(asked);
-    if asked.removed.is_some() {
+    if asked.removed.is_some() || asked.divergence.is_some() {
         // Its view of the group is out of date.
         return troubles;
     }

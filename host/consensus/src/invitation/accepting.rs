@@ -255,7 +255,10 @@ mod tests {
         for secret in [Secret::random(), expired.secret] {
             let refused = member.accept(&application(&secret), here).await.err();
             let said = refused.unwrap().to_string();
-            assert!(said.contains("not valid") && said.contains("clocks"), "{said}");
+            assert!(
+                said.contains("not valid") && said.contains("clocks"),
+                "{said}"
+            );
         }
         member.shutdown().await.unwrap();
     }

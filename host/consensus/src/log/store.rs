@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use super::codec::{StoredLogId, StoredPayload, StoredVote};
 use super::flush::{SharedLog, Waiter};
-use super::inventory::InventoryWriter;
+use super::inventory::{self, InventoryWriter};
 use super::open::{self, Location};
 use crate::error::StartError;
 use crate::telemetry::Telemetry;
@@ -25,6 +25,7 @@ const MAX_BATCH_BYTES: u64 = 4 << 20;
 #[derive(Clone)]
 pub(crate) struct LogStore {
     log: Arc<SharedLog>,
+    was_torn: bool,
 }
 
 impl LogStore {
@@ -34,10 +35,34 @@ impl LogStore {
         file_bytes: u64,
         telemetry: Arc<Telemetry>,
     ) -> Result<Self, StartError> {
+        let end = || {
+            let last = inventory::list(&at.dir).ok()?.pop()?;
+            Some(last.start + last.bytes)
+        };
+        let found = end();
         let (log, writer) = open::open(at, file_bytes)?;
         Ok(Self {
             log: Arc::new(SharedLog::new(log, writer, telemetry)),
+            was_torn: end() < found,
         })
+    }
+
+    /// Whether an incomplete record was cut off when the log was opened.
+    pub(crate) fn was_torn(&self) -> bool {
+        self.was_torn
+    }
+
+    /// The entry at an index; none if the log does not have it, or cannot read it.
+    pub(crate) fn entry(&self, index: u64) -> Option<Entry> {
+        self.read(index, index.checked_add(1)?, u64::MAX)
+            .ok()?
+            .pop()
+    }
+
+    /// Whom this member has promised to follow.
+    pub(crate) fn vote(&self) -> Option<Vote> {
+        self.log
+            .with(|log| log.log_state().vote().map(|vote| vote.0))
     }
 
     /// The writer of the inventory, which says what the log must contain.
@@ -123,9 +148,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self
-            .log
-            .with(|log| log.log_state().vote().map(|vote| vote.0)))
+        Ok(self.vote())
     }
 }
 
@@ -156,8 +179,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // restart, and safety does not depend on it.
         if let Some(committed) = committed {
             self.log.with(|log| {
-                if Some(committed) <= log.log_state().last().map(|id| id.0) {
+                let last = log.log_state().last().map(|id| id.0);
+                if Some(committed) <= last {
                     log.commit(StoredLogId(committed))?;
+                }
+                // No append may follow. A member that is killed now must still know what it has acknowledged, to
+                // notice a group that has lost it ([`crate::history`]).
+                if Some(committed) == last {
+                    log.flush(false, None)?;
                 }
                 Ok::<_, io::Error>(())
             })?;

@@ -193,6 +193,7 @@ async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
     match frame.kind {
         AppendEntriesRequest::<TypeConfig>::KIND => {
             reply(frame, async |request| {
+                member.check_entries(&request)?;
                 let answer = member.raft().append_entries(request).await;
                 match &answer {
                     Ok(AppendEntriesResponse::HigherVote(_)) | Err(_) => {}
@@ -205,6 +206,9 @@ async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
         VoteRequest::<TypeConfig>::KIND => {
             reply(frame, async |request| {
                 may_elect(member, session)?;
+                if let Some(refusal) = member.refuse_candidate(&request)? {
+                    return Ok(refusal);
+                }
                 member
                     .raft()
                     .vote(request)
@@ -216,6 +220,9 @@ async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
         PreVote::KIND => {
             reply(frame, async |PreVote(request)| {
                 may_elect(member, session)?;
+                if let Some(refusal) = member.refuse_candidate(&request)? {
+                    return Ok(refusal);
+                }
                 member
                     .raft()
                     .pre_vote(request)
@@ -409,6 +416,7 @@ async fn finish(
     let image = assembler
         .finish(&message.meta)
         .map_err(|reason| Error::BadSnapshot { reason })?;
+    member.check_snapshot(&message.vote, &image.0)?;
     let snapshot = Snapshot {
         meta: message.meta,
         snapshot: image,

@@ -35,7 +35,11 @@ pub(crate) fn compare(own_ms: u64, group_ms: u64) -> Result<(), String> {
     if apart_ms <= TOLERANCE_MS {
         return Ok(());
     }
-    let side = if own_ms > group_ms { "ahead of" } else { "behind" };
+    let side = if own_ms > group_ms {
+        "ahead of"
+    } else {
+        "behind"
+    };
     Err(format!(
         "the clock of the new member is {} {side} the clock of its group, so they would refuse each other's \
          certificates. Set the clocks, and try again",
@@ -67,9 +71,15 @@ mod tests {
         let said = |reason| explain(&io::Error::other(rustls::Error::InvalidCertificate(reason)));
         let (time, not_before, not_after) = (day(100), day(169), day(90));
         let early = said(CertificateError::NotValidYetContext { time, not_before }).unwrap();
-        assert!(early.contains("in 69 days") && early.contains("clocks"), "{early}");
+        assert!(
+            early.contains("in 69 days") && early.contains("clocks"),
+            "{early}"
+        );
         let late = said(CertificateError::ExpiredContext { time, not_after }).unwrap();
-        assert!(late.contains("10 days ago") && late.contains("clocks"), "{late}");
+        assert!(
+            late.contains("10 days ago") && late.contains("clocks"),
+            "{late}"
+        );
         assert_eq!(said(CertificateError::UnknownIssuer), None);
     }
 
@@ -77,7 +87,15 @@ mod tests {
     fn a_new_member_may_be_a_day_off() {
         let day = |day: u64| day * TOLERANCE_MS;
         assert_eq!(compare(day(101), day(100)), Ok(()));
-        assert!(compare(day(170), day(100)).unwrap_err().contains("70 days ahead"));
-        assert!(compare(day(97), day(100)).unwrap_err().contains("3 days behind"));
+        assert!(
+            compare(day(170), day(100))
+                .unwrap_err()
+                .contains("70 days ahead")
+        );
+        assert!(
+            compare(day(97), day(100))
+                .unwrap_err()
+                .contains("3 days behind")
+        );
     }
 }

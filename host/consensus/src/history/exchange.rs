@@ -1,0 +1,162 @@
+//! When members exchange their accounts.
+//!
+//! A member that starts asks all others, again and again until the group has recorded its run. Then it asks each until
+//! that one has answered once more, so every two members compare their histories after either has started. A
+//! divergence is told to everybody in the same way.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_store::MemberId;
+
+use super::account::{Account, Witness};
+use crate::confirmed::{self, patience};
+use crate::error::StartError;
+use crate::log::LogStore;
+use crate::member::{Member, SILENCE, WeakMember};
+use crate::options::RaftOptions;
+use crate::peers::link::{Link, LinkError};
+use crate::peers::message::Question;
+
+const TOPIC: &str = "history";
+/// The pause between two rounds, unless an election may be near.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// How a member has answered.
+#[derive(PartialEq)]
+enum Heard {
+    Nothing,
+    /// With its account, or with the error of a member that has none for this one.
+    Answer,
+    /// With a run of this member that this directory does not know.
+    LaterRun,
+}
+
+impl Member {
+    /// Answers the accounts of other members with this one's.
+    pub(crate) fn answer_history(&self) {
+        let member = self.downgrade();
+        self.on_ask(TOPIC, move |theirs| {
+            let answer = member.upgrade().map(|member| {
+                if let Ok(theirs) = serde_json::from_slice(&theirs) {
+                    member.0.witness.hear(&theirs);
+                }
+                encode(&member.0.witness.account())
+            });
+            async move { answer.unwrap_or_default() }
+        });
+    }
+}
+
+/// Asks the members that run, before this one takes part in the group.
+///
+/// # Errors
+/// [`StartError::OldCopy`] if one of them knows better than this directory.
+pub(crate) async fn check(
+    witness: &Witness,
+    log: &LogStore,
+    raft: &RaftOptions,
+) -> Result<(), StartError> {
+    let (group, patience) = (&witness.group, patience(raft));
+    let answers = group.peers().into_iter().map(|(id, addr)| async move {
+        let link = Link::to(addr).from(group).expecting(id, None);
+        tokio::join!(
+            ask(witness, &link, patience),
+            confirmed::ask(group, &link, patience)
+        )
+    });
+    let answers = join_all(answers).await;
+    let last = witness.last().map_or(0, |id| id.index);
+    let is_old = answers.into_iter().any(|(heard, confirmed)| {
+        heard == Heard::LaterRun || confirmed::has_forgotten(last, log.was_torn(), confirmed)
+    });
+    // With two histories, each directory is kept for the operator to look at.
+    match is_old && group.divergence().is_none() {
+        true => Err(group.old_copy()),
+        false => Ok(()),
+    }
+}
+
+/// Goes on asking, until the member is gone.
+pub(crate) async fn follow(member: WeakMember) {
+    let mut compared = BTreeSet::new();
+    let mut told = None;
+    while let Some(member) = member.upgrade().filter(|member| !member.is_stopping()) {
+        let group = member.group();
+        let divergence = group.divergence();
+        if divergence != told {
+            compared.clear();
+            told = divergence;
+        }
+        let is_settled = told.is_some() || group.history.is_recorded();
+        let Some(answers) = member
+            .0
+            .stop
+            .run_until_cancelled(round(&member, &compared))
+            .await
+        else {
+            return;
+        };
+        let is_asking = !answers.is_empty();
+        for (id, heard) in answers {
+            if heard == Heard::LaterRun && group.divergence().is_none() {
+                return member.fail(group.old_copy().to_string());
+            }
+            if heard != Heard::Nothing && is_settled {
+                compared.insert(id);
+            }
+        }
+        group.history.judge(member.0.witness.last());
+        let may_elect = is_asking && !is_settled && !member.hears_leader(SILENCE);
+        let is_new = group.divergence() != told;
+        let pause = match may_elect || is_new || group.history.lack().is_some() {
+            true => Duration::from_millis(member.timing().0),
+            false => INTERVAL,
+        };
+        drop(member);
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Asks all other members but those that are `compared` already.
+async fn round(member: &Member, compared: &BTreeSet<MemberId>) -> Vec<(MemberId, Heard)> {
+    if member.removed().is_some() {
+        return Vec::new();
+    }
+    let membership = member.effective_membership();
+    let others = membership.nodes();
+    let others = others.filter(|(id, _)| **id != member.id() && !compared.contains(*id));
+    let answers = others.map(|(id, node)| async move {
+        let link = member.0.peers.link(*id, node);
+        let patience = patience(&member.0.options);
+        (*id, ask(&member.0.witness, &link, patience).await)
+    });
+    join_all(answers).await
+}
+
+async fn ask(witness: &Witness, link: &Link, patience: Duration) -> Heard {
+    let question = Question {
+        topic: TOPIC.to_owned(),
+        body: encode(&witness.account()),
+    };
+    let answer = match link.call(&question, patience).await {
+        Ok(answer) => answer,
+        Err(LinkError::Remote(_)) => return Heard::Answer,
+        Err(_) => return Heard::Nothing,
+    };
+    let Ok(theirs) = serde_json::from_slice::<Account>(&answer) else {
+        return Heard::Nothing;
+    };
+    witness.hear(&theirs);
+    let group = &witness.group;
+    match theirs.run_of(group.id) {
+        Some(record) if record.last.is_forgotten_by(group) => Heard::LaterRun,
+        _ => Heard::Answer,
+    }
+}
+
+fn encode(account: &Account) -> Vec<u8> {
+    // Plain data: serde_json cannot fail on it.
+    serde_json::to_vec(account).unwrap_or_default()
+}

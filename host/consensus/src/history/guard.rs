@@ -1,0 +1,77 @@
+//! Checks the messages of Raft before its core gets them: the core assumes that no member forgets.
+
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
+use portolan_store::State;
+use portolan_store::raft::{LogId, TypeConfig, Vote};
+
+use super::account::Outline;
+use super::divergence::Divergence;
+use crate::error::Error;
+use crate::member::Member;
+
+impl Member {
+    /// The answer to a candidate that lacks an entry which is known to be committed; none for other candidates.
+    pub(crate) fn refuse_candidate(
+        &self,
+        request: &VoteRequest<TypeConfig>,
+    ) -> Result<Option<VoteResponse<TypeConfig>>, Error> {
+        self.check_history()?;
+        let lacks = request.last_log_id < self.group().history.committed();
+        Ok(lacks.then(|| {
+            let vote = self.0.log.vote().unwrap_or(request.vote);
+            VoteResponse::new(vote, self.0.witness.last(), false)
+        }))
+    }
+
+    /// Fails if the leader's log contradicts what this member has applied. The core would replace those entries.
+    pub(crate) fn check_entries(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Result<(), Error> {
+        if let Some(applied) = self.store().last_applied() {
+            // If the entries on both sides of the applied one fit, all do.
+            let entries = &request.entries;
+            let (up_to, after) =
+                entries.split_at(entries.partition_point(|it| it.log_id.index <= applied.index));
+            let nearest = [up_to.last(), after.first()].map(|it| it.map(|entry| entry.log_id));
+            let named = [request.prev_log_id, request.leader_commit];
+            let mut ids = named.into_iter().chain(nearest).flatten();
+            if ids.any(|id| self.0.witness.contradicts(applied, id)) {
+                self.contradicted_by(&request.vote, applied, request.leader_commit);
+            }
+        }
+        self.check_history()?;
+        let leader = request.vote.leader_id().node_id;
+        let history = &self.group().history;
+        history.learn_committed(request.leader_commit, leader);
+        Ok(())
+    }
+
+    /// Fails if the leader's snapshot contradicts what this member has applied.
+    pub(crate) fn check_snapshot(&self, leader: &Vote, theirs: &State) -> Result<(), Error> {
+        let ours = self.store().state();
+        let (witness, outline) = (&self.0.witness, Outline::of(&ours));
+        if let Some(applied) = ours.applied
+            && witness.differs(&outline, &Outline::of(theirs))
+        {
+            self.contradicted_by(leader, applied, theirs.applied);
+        }
+        self.check_history()
+    }
+
+    fn contradicted_by(&self, vote: &Vote, applied: LogId, committed: Option<LogId>) {
+        // A former leader may have entries that were never committed, and the core refuses it. This member's vote is
+        // read after `applied`, so it is not older than the leader that has committed that entry.
+        let leader = vote.leader_id();
+        let is_replaced = self.0.log.vote().is_some_and(|it| it.leader_id() > leader);
+        if is_replaced || leader < applied.committed_leader_id() {
+            return;
+        }
+        self.group().halt(Divergence {
+            keep: self.0.witness.side(Some(applied)),
+            other: leader.node_id,
+            other_entry: committed.map_or(0, |id| id.index),
+            compared: false,
+        });
+    }
+}
