@@ -52,8 +52,12 @@ impl Story {
         self.cluster.members.insert(index, member);
     }
 
-    fn copy_b(&self) {
-        copy(self.cluster.members[B].data(), &self.old);
+    /// Copies the directory of a running member at one moment, as a snapshot of its disk does.
+    fn copy(&self, index: usize) {
+        let member = &self.cluster.members[index];
+        member.running().pause();
+        copy(member.data(), &self.old);
+        member.running().resume();
     }
 
     fn put_b_back(&self) {
@@ -71,7 +75,7 @@ impl Story {
     /// B is copied while it runs, and put back after so many writes. All members are down then.
     async fn forget(&mut self, writes: usize) {
         self.member(C).kill9();
-        self.copy_b();
+        self.copy(B);
         self.write(A, "forgotten", writes).await;
         self.cluster.all_caught_up().await;
         self.cluster.kill9_all();
@@ -161,10 +165,40 @@ async fn forgotten_writes_are_noticed_although_the_others_have_purged_their_logs
 }
 
 #[tokio::test]
+async fn a_member_that_was_only_out_of_reach_keeps_the_forgotten_writes() {
+    let mut story = Story::begin().await;
+    story.member(C).kill9();
+    story.copy(B);
+    story.write(A, "forgotten", 10).await;
+    story.member(A).running().pause();
+    story.member(B).kill9();
+    story.put_b_back();
+    for index in [B, C] {
+        story.start(index, "");
+    }
+    story.write(B, "since", 3).await;
+    story.member(A).running().resume();
+    story.has_stopped(10).await;
+}
+
+#[tokio::test]
 async fn an_old_copy_that_leads_the_same_term_again_is_noticed() {
     let mut story = Story::begin().await;
-    story.cluster.kill9_all();
-    story.copy_b();
+    // As the leader, B has the longest log, so both others can elect it.
+    let client = story.cluster.client(A);
+    eventually("B leads", async || {
+        let reply = client
+            .send("POST", "/api/v1/members/2/transfer", &[], "")
+            .await?;
+        let leads = story.cluster.leader().await == B;
+        leads.then_some(()).ok_or(reply.body)
+    })
+    .await;
+    story.cluster.all_caught_up().await;
+    for index in [A, C, B] {
+        story.member(index).kill9();
+    }
+    copy(story.cluster.members[B].data(), &story.old);
     story.start(A, PATIENT);
     story.start(B, "");
     story.cluster.all_ready().await;
@@ -184,15 +218,18 @@ async fn nobody_is_elected_without_the_writes_that_a_living_member_has() {
     story.start(A, PATIENT);
     story.member(A).listening().await;
     story.start(B, "");
+    let client = story.cluster.client(B);
+    eventually("B says what it waits for", async || {
+        let ready = client.send("GET", "/readyz", &[], "").await?.body;
+        let waits = ready.contains("waits for a leader that has it");
+        waits.then_some(()).ok_or(ready)
+    })
+    .await;
     story.start(C, "");
-    for index in [B, C] {
-        story.member(index).listening().await;
-    }
+    story.member(C).listening().await;
     // It waits for longer than an election takes.
     let read = story.cluster.client(C).read("forgotten-0").await;
     assert!(read.is_err(), "{read:?}");
-    let ready = story.cluster.client(C).get("/readyz").await.body;
-    assert!(ready.contains("waits for a leader that has it"), "{ready}");
 
     story.member(A).kill9();
     story.start(A, "");
@@ -208,7 +245,7 @@ async fn a_copy_that_lacks_two_writes_is_refused_by_the_leader() {
     let mut story = Story::begin().await;
     let leader = story.cluster.leader().await;
     let index = story.cluster.follower().await;
-    copy(story.cluster.members[index].data(), &story.old);
+    story.copy(index);
     story.write(leader, "forgotten", 1).await;
     // The leader has heard the answer to that write once the member has the next one.
     story.cluster.all_caught_up().await;
@@ -224,7 +261,7 @@ async fn a_copy_that_lacks_two_writes_is_refused_by_the_leader() {
 async fn a_member_that_knows_a_later_run_refuses_the_copy_without_a_leader_at_every_start() {
     let mut story = Story::begin().await;
     story.member(B).kill9();
-    story.copy_b();
+    copy(story.cluster.members[B].data(), &story.old);
     story.member(B).start_ready().await;
     let file = std::fs::read(story.member(B).data().join("member.json")).unwrap();
     let token = serde_json::from_slice::<Value>(&file).unwrap()["run"]["token"].to_string();

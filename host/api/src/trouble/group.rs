@@ -259,6 +259,10 @@ pub(crate) fn rows(asked: &Report, reports: &Reports) -> Vec<Row> {
         let version = report.map(|report| report.version.clone());
         let state = match answer.map(|report| &report.not_ready) {
             Ok(None) => "ready".to_owned(),
+            // The trouble says the rest.
+            Ok(Some(_)) if report.is_some_and(|it| it.divergence.is_some()) => {
+                "not ready: the group has two histories".to_owned()
+            }
             Ok(Some(reason)) => format!("not ready: {reason}"),
             Err(reason) => format!("does not answer here: {reason}"),
         };
