@@ -11,8 +11,8 @@ use crate::member::Member;
 
 /// The reserve is this part of the limit.
 const RESERVE_PART: u64 = 8;
-/// The smallest reserve, in bytes.
-const MIN_RESERVE: u64 = 64 << 20;
+/// The smallest reserve, in bytes. It exceeds what the audit keeps by default, which anybody can fill.
+const MIN_RESERVE: u64 = 256 << 20;
 /// From this share of the limit on, the store is nearly full.
 const NEARLY_FULL_PERCENT: u128 = 80;
 
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn only_the_daemon_spends_the_reserve() {
-        const LIMIT: u64 = 1_000 << 20;
+        const LIMIT: u64 = 8_000 << 20;
         let state = |users, daemon| {
             let limit = LIMIT;
             let room = Room {
