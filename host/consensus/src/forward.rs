@@ -1,5 +1,8 @@
 //! Requests that only the leader can carry out. Any member accepts them and forwards them.
 
+pub(crate) mod hook;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryFutureExt as _;
@@ -9,6 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
+use self::hook::Committer;
 use crate::error::Error;
 use crate::member::{Member, REQUEST_TIMEOUT, WeakMember, unexpected};
 use crate::peers::link::LinkError;
@@ -25,6 +29,17 @@ const RETRY: Duration = Duration::from_millis(25);
 impl Member {
     /// Has the leader carry out a request, whichever member leads.
     pub(crate) async fn submit(&self, request: Forward) -> Result<ForwardReply, Error> {
+        match (request, hook::current()) {
+            (Forward::Write(txn), Some(hook)) => {
+                let written = hook.write(Arc::unwrap_or_clone(txn), Committer(self));
+                written.await.map(ForwardReply::Written)
+            }
+            (request, _) => self.deliver(request).await,
+        }
+    }
+
+    /// Sends a request to one leader after the other, until one has carried it out or refused it.
+    async fn deliver(&self, request: Forward) -> Result<ForwardReply, Error> {
         let started = Instant::now();
         let timeout = match request {
             Forward::Write(_) | Forward::ReadIndex => REQUEST_TIMEOUT,
