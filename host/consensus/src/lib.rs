@@ -85,6 +85,7 @@ pub use disk::DiskTrouble;
 pub use error::{Error, StartError};
 pub use feature_level::FeatureLevel;
 pub use features::Feature;
+pub use forward::hook::{Committer, WriteHook, inherit_write_hook, with_write_hook};
 pub use founding::{Founded, Founding, holds_member};
 pub use group_view::{GroupView, MemberView};
 pub use invitation::{

@@ -171,8 +171,8 @@ impl PluginTrust {
         let trust = Arc::clone(self);
         let (name, by) = (name.to_owned(), by.to_owned());
         // To compile it can take longer than a client waits. The work goes on then.
-        let work = tokio::spawn(async move { trust.take_in(&name, package, &by, force).await });
-        let done = work.await;
+        let work = async move { trust.take_in(&name, package, &by, force).await };
+        let done = tokio::spawn(portolan_consensus::inherit_write_hook(work)).await;
         done.unwrap_or_else(|error| Err(PluginsError::Failed(error.to_string())))
     }
 
