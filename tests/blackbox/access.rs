@@ -1,6 +1,9 @@
 //! Access control, with the real daemon and the real command line: who gets in, what they may do, and where
 //! their secrets are (nowhere).
 
+mod audit;
+mod revocation;
+
 use std::fs;
 use std::path::Path;
 use std::process::Stdio;

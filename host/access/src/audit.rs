@@ -13,13 +13,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::Access;
 use crate::error::AccessError;
+use crate::summary::AuditChange;
 
 /// Each entry is a key of its own below this one.
 pub(crate) const PREFIX: &str = "audit/";
-/// How the ids of refused requests end. They have a share of their own in the audit.
+/// How the ids of refused requests end. Like the next two kinds they have a share of their own in the audit: otherwise
+/// somebody who may change nothing could push out what others have changed.
 pub(crate) const REFUSED: &str = "-refused";
+/// The same for reads of many keys or records.
+pub(crate) const EXPORT: &str = "-export";
+/// The same for downloads of backups and passwords.
+pub(crate) const DOWNLOAD: &str = "-download";
 
-/// One request that changed something, or was refused. It never has a body, a query or a credential.
+/// One request that changed or downloaded something, or was refused. It never has a secret or the value of a key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AuditEntry {
     /// Orders entries by their time: `1795292134123-1-000042`.
@@ -40,6 +46,15 @@ pub struct AuditEntry {
     pub method: String,
     /// The path, without its query.
     pub path: String,
+    /// The query, decoded. `***` stands for options that the API does not have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub query: Option<String>,
+    /// What it has changed, up to 2 KiB of it. Of a request that failed: what it may have changed, or asked for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<AuditChange>,
+    /// At least so many further changes found no room.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub changes_left_out: u64,
     /// What the path does not say, such as the name of a new token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
@@ -51,6 +66,10 @@ pub struct AuditEntry {
 }
 
 impl Document for AuditEntry {}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
 
 impl AuditEntry {
     /// Whether the request was refused, and so has changed nothing. The contract `/v1` refuses with status 200.

@@ -1,7 +1,8 @@
 //! Writes the audit: to the log at once, and to the store a moment later, so that no request waits for it.
 
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use portolan_consensus::documents::encode;
 use portolan_consensus::{Error as StoreError, Space, Txn, now_ms};
@@ -9,21 +10,27 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{sleep, timeout};
 
 use crate::access::Access;
-use crate::audit::{AuditEntry, PREFIX, REFUSED};
+use crate::audit::{AuditEntry, DOWNLOAD, EXPORT, PREFIX, REFUSED};
+use crate::summary::{MASK, cut, without_secrets};
 use crate::token;
 
 /// Entries that wait to be written. Further ones are only in the log, and counted.
 const WAITING: usize = 4_096;
 /// Entries in one transaction.
-const AT_ONCE: usize = 500;
+const AT_ONCE: usize = 200;
 /// How long entries gather.
 const GATHER: Duration = Duration::from_millis(100);
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
 /// How long a member that stops may take for the last entries.
 const FLUSHED_WITHIN: Duration = Duration::from_secs(3);
-/// The longest path that is kept. Bytes.
+/// The longest path that is kept, and the longest query. Bytes.
 const MAX_PATH: usize = 512;
+/// How long an export is not recorded again, and how many are remembered for that.
+const REPEATED_AFTER: Duration = Duration::from_secs(60);
+const REMEMBERED: usize = 1_024;
+/// The feature level from which entries have a query and changes.
+const DETAILS_LEVEL: u32 = 2;
 
 /// The entries on their way to the store.
 pub(crate) struct AuditLog {
@@ -33,6 +40,8 @@ pub(crate) struct AuditLog {
     dropped: AtomicU64,
     /// Tells entries of one millisecond apart.
     number: AtomicU64,
+    /// When each export was last recorded.
+    exports: parking_lot::Mutex<HashMap<String, Instant>>,
 }
 
 struct Unwritten {
@@ -52,6 +61,7 @@ impl Default for AuditLog {
             }),
             dropped: AtomicU64::default(),
             number: AtomicU64::default(),
+            exports: parking_lot::Mutex::default(),
         }
     }
 }
@@ -71,10 +81,31 @@ impl Unwritten {
 impl Access {
     /// Records a request. The id and the time are set here.
     pub fn record(&self, entry: AuditEntry) {
-        let entry = self.stamped(AuditEntry {
-            path: shown(&entry.path),
-            ..entry
-        });
+        let reads = matches!(entry.method.as_str(), "GET" | "HEAD");
+        self.queue(bounded(entry), if reads { DOWNLOAD } else { "" });
+    }
+
+    /// Records a read of many keys or records, unless the same client has made the same one within a minute.
+    pub fn record_export(&self, entry: AuditEntry) {
+        let entry = bounded(entry);
+        let request = format!("{entry:?}");
+        let is_recent = |at: &Instant| at.elapsed() < REPEATED_AFTER;
+        let mut exports = self.audit.exports.lock();
+        if exports.get(&request).is_some_and(is_recent) {
+            return;
+        }
+        if exports.len() >= REMEMBERED {
+            exports.clear();
+        }
+        exports.insert(request, Instant::now());
+        drop(exports);
+        self.queue(entry, EXPORT);
+    }
+
+    /// `share` is how its id ends, unless it was refused.
+    fn queue(&self, entry: AuditEntry, share: &str) {
+        let share = if entry.is_refusal() { REFUSED } else { share };
+        let entry = self.stamped(entry, share);
         tracing::info!(
             target: "portolan::audit",
             who = entry.who,
@@ -82,24 +113,25 @@ impl Access {
             address = entry.address.map(tracing::field::display),
             method = entry.method,
             path = entry.path,
+            query = entry.query,
             note = entry.note,
+            changes = entry.summary(),
             status = entry.status,
             code = entry.code,
             "request"
         );
-        // Refusals leave room for changes.
-        let has_room = !entry.is_refusal() || self.audit.sender.capacity() > WAITING / 2;
+        // All others leave room for changes.
+        let has_room = share.is_empty() || self.audit.sender.capacity() > WAITING / 2;
         if !has_room || self.audit.sender.try_send(entry).is_err() {
             self.audit.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    fn stamped(&self, entry: AuditEntry) -> AuditEntry {
+    fn stamped(&self, entry: AuditEntry, share: &str) -> AuditEntry {
         let at_ms = now_ms();
         let number = self.audit.number.fetch_add(1, Ordering::Relaxed) % 1_000_000;
-        let end = if entry.is_refusal() { REFUSED } else { "" };
         AuditEntry {
-            id: format!("{at_ms:013}-{}-{number:06}{end}", self.member.id()),
+            id: format!("{at_ms:013}-{}-{number:06}{share}", self.member.id()),
             at_ms,
             ..entry
         }
@@ -149,11 +181,15 @@ impl Access {
         let dropped = self.audit.dropped.swap(0, Ordering::Relaxed);
         if dropped > 0 {
             let note = format!("{dropped} entries found no room, and are only in the log");
-            batch.push(self.stamped(AuditEntry {
+            let entry = AuditEntry {
                 who: "portolan".to_owned(),
                 note: Some(note),
                 ..AuditEntry::default()
-            }));
+            };
+            batch.push(self.stamped(entry, ""));
+        }
+        if self.member.feature_level().level < DETAILS_LEVEL && self.member.addresses().len() > 1 {
+            batch.iter_mut().for_each(move_details_to_note);
         }
         let txn = batch.iter().fold(Txn::new(), |txn, entry| {
             txn.put(
@@ -164,7 +200,10 @@ impl Access {
         });
         match self.member.txn(txn).await {
             Ok(_) => {}
-            Err(error @ StoreError::TooLarge { .. }) => {
+            Err(error @ StoreError::TooLarge { limit, .. }) => {
+                if shorten(batch, limit) {
+                    return Err(error);
+                }
                 tracing::error!(%error, "audit entries cannot be stored, and are only in the log");
             }
             Err(error) => return Err(error),
@@ -174,22 +213,46 @@ impl Access {
     }
 }
 
+fn bounded(entry: AuditEntry) -> AuditEntry {
+    AuditEntry {
+        path: shown(&entry.path),
+        query: entry.query.map(|it| cut(without_secrets(&it), MAX_PATH)),
+        ..entry
+    }
+}
+
+/// For a group with members that would show neither the query nor the changes.
+fn move_details_to_note(entry: &mut AuditEntry) {
+    let query = entry.query.take().map(|query| format!("?{query}"));
+    let parts = [entry.note.take(), query, entry.summary()];
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    entry.note = (!parts.is_empty()).then(|| parts.join("; "));
+    entry.changes.clear();
+    entry.changes_left_out = 0;
+}
+
+/// Leaves changes out of the entries that are larger than the group's limit for values. Returns whether it found any.
+fn shorten(batch: &mut [AuditEntry], limit: u64) -> bool {
+    let mut is_shorter = false;
+    for entry in batch {
+        while encode(entry).len() as u64 > limit && entry.changes.pop().is_some() {
+            entry.changes_left_out += 1;
+            is_shorter = true;
+        }
+    }
+    is_shorter
+}
+
 /// A path for the audit: short, and without anything that looks like a token. People paste one where its name
 /// belongs.
 fn shown(path: &str) -> String {
     let parts = path
         .split('/')
         .map(|part| match part.contains(token::PREFIX) {
-            true => "***",
+            true => MASK,
             false => part,
         });
-    let mut shown = parts.collect::<Vec<_>>().join("/");
-    if shown.len() > MAX_PATH {
-        let end = (0..=MAX_PATH).rev().find(|it| shown.is_char_boundary(*it));
-        shown.truncate(end.unwrap_or(0));
-        shown.push('…');
-    }
-    shown
+    cut(parts.collect::<Vec<_>>().join("/"), MAX_PATH)
 }
 
 #[cfg(test)]

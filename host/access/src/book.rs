@@ -32,7 +32,8 @@ pub(crate) struct Book {
     holders: BTreeMap<Arc<str>, Arc<Known>>,
     tokens: HashMap<TokenHash, Arc<Known>>,
     certificates: HashMap<String, Arc<Known>>,
-    roles: BTreeMap<String, (Arc<str>, Arc<Role>)>,
+    /// Each with its name and the revision of its document.
+    roles: BTreeMap<String, (Arc<str>, Arc<Role>, Revision)>,
 }
 
 /// A holder, and what this member knows besides its document.
@@ -68,8 +69,8 @@ impl Book {
             }
         } else if let Some(name) = key.strip_prefix(ROLES) {
             match read(key, record) {
-                Some((_, role)) => {
-                    let role = (Arc::from(name), Arc::new(role));
+                Some((record, role)) => {
+                    let role = (Arc::from(name), Arc::new(role), record.modified);
                     self.roles.insert(name.to_owned(), role);
                 }
                 None => drop(self.roles.remove(name)),
@@ -139,11 +140,16 @@ impl Book {
             Credential::Token(_) => Kind::Token,
             Credential::Certificate(_) => Kind::Certificate,
         };
-        let role = built_in_with_name(&holder.role);
-        match role.or_else(|| self.roles.get(&holder.role).cloned()) {
-            Some((role_name, role)) => {
+        let role = built_in_with_name(&holder.role).map(|(name, role)| (name, role, None));
+        let own = || {
+            let (name, role, modified) = self.roles.get(&holder.role)?.clone();
+            Some((name, role, Some(modified)))
+        };
+        match role.or_else(own) {
+            Some((role_name, role, role_since)) => {
                 let mut identity = Identity::new(kind, Arc::clone(name), role_name, role);
                 identity.since = known.modified;
+                identity.role_since = role_since;
                 Ok(identity)
             }
             None => Err(LoginError::NoRole {

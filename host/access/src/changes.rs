@@ -1,5 +1,5 @@
-//! Creates, lists and revokes tokens; lists and changes roles. A change holds on this member when the call
-//! returns, and on the others within moments.
+//! Creates, lists and revokes tokens; lists and changes roles. When the call returns, a change holds for writes
+//! through any member, and for reads at this one.
 
 use std::collections::BTreeMap;
 
@@ -233,9 +233,21 @@ impl Access {
         refuse_built_in(name)?;
         role.check()
             .map_err(|(at, message)| AccessError::invalid(at, message))?;
-        let txn = Txn::new().put(Space::System, format!("{ROLES}{name}"), encode(&role));
-        let revision = self.documents.commit(txn).await?;
-        self.copied(revision).await;
+        let key = format!("{ROLES}{name}");
+        let set = until_settled(|| async {
+            // So that the audit names the version that this one replaces.
+            let old = self
+                .member
+                .get(Space::System, &key, Consistency::Linearizable);
+            let old = old.await?.map_or(Revision::ZERO, |record| record.modified);
+            let txn = Txn::new().guard(Space::System, key.as_str(), old).put(
+                Space::System,
+                key.as_str(),
+                encode(&role),
+            );
+            Ok::<_, AccessError>(self.documents.commit(txn).await?)
+        });
+        self.copied(set.await?).await;
         Ok(RoleView::new(name, &role))
     }
 

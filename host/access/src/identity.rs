@@ -37,6 +37,8 @@ pub struct Identity {
     role: Arc<Role>,
     /// The revision of its document, which tells it from a later client of the same name; zero without a document.
     pub(crate) since: Revision,
+    /// The revision of its role's document; none for a role that every group has.
+    pub(crate) role_since: Option<Revision>,
 }
 
 impl Identity {
@@ -47,6 +49,7 @@ impl Identity {
             role_name,
             role,
             since: Revision::ZERO,
+            role_since: None,
         }
     }
 
@@ -57,7 +60,7 @@ impl Identity {
     }
 
     /// A client without credentials on a member that lets everybody in: an administrator.
-    pub(crate) fn anonymous() -> Self {
+    pub fn anonymous() -> Self {
         static ANONYMOUS: LazyLock<Identity> =
             LazyLock::new(|| administrator(Kind::Anonymous, "anonymous"));
         ANONYMOUS.clone()

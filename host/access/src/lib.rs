@@ -8,9 +8,10 @@
 //! * `token`, `holder`, `identity`: credentials, and who shows them.
 //! * `access`: all of this on one member. `book` is its copy of the tokens and roles in the store, so that a
 //!   request costs one hash and no read. `follow` keeps the copy up to date, and `changes` changes the store.
+//! * `clearance`: a change is checked against the store itself, because the copy may be old.
 //! * `first`: the first administrator's token, between `portolan init` and the first leader.
 //! * `limits`, `logins`: how much one client may have running, and how slowly wrong tokens are refused.
-//! * `audit`, `audit_log`: who changed what.
+//! * `audit`, `audit_log`, `summary`: who changed what.
 
 #![forbid(unsafe_code)]
 
@@ -19,6 +20,7 @@ mod audit;
 mod audit_log;
 mod book;
 mod changes;
+mod clearance;
 mod decide;
 mod error;
 mod first;
@@ -30,6 +32,7 @@ mod logins;
 mod options;
 mod role;
 mod scope;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod tidy;
@@ -39,6 +42,7 @@ mod uses;
 pub use access::{Access, Credentials};
 pub use audit::{AuditEntry, AuditPage};
 pub use changes::{NewToken, RoleView, TokenView};
+pub use clearance::{Clearance, ClearanceError};
 pub use decide::{Missing, Target, decide};
 pub use error::{AccessError, LoginError};
 pub use first::FirstToken;
@@ -48,4 +52,5 @@ pub use logins::Impatient;
 pub use options::{AccessOptions, LimitOptions, OptionError};
 pub use role::{BUILT_IN, Pattern, Role, Rule, built_in};
 pub use scope::{Scope, Verb};
-pub use token::Token;
+pub use summary::AuditChange;
+pub use token::{PREFIX as TOKEN_PREFIX, Token};

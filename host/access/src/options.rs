@@ -19,7 +19,7 @@ pub struct AccessOptions {
     pub public_status: bool,
     /// A file with a token of an administrator, for this member alone.
     pub admin_token_file: Option<PathBuf>,
-    /// How many changes the audit keeps, and as many refused requests.
+    /// How many changes the audit keeps, and as many each of refused requests, downloads and exports.
     pub audit_keep: usize,
     /// What one client may have running.
     pub limits: LimitOptions,

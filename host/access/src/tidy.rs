@@ -1,5 +1,6 @@
 //! What the leader removes: tokens that expired long ago, and old entries of the audit.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,10 +56,13 @@ impl Access {
     pub(crate) async fn trim_audit(&self) -> Result<(), DocumentError> {
         let names = self.documents.names(audit::PREFIX, Consistency::Stale);
         let (ids, _) = names.await?;
-        // Otherwise somebody who may change nothing could push out what others have changed.
-        let (refusals, changes): (Vec<String>, Vec<String>) =
-            ids.into_iter().partition(|id| id.ends_with(audit::REFUSED));
-        for ids in [refusals, changes] {
+        let mut shares = BTreeMap::<_, Vec<String>>::new();
+        for id in ids {
+            let ends = [audit::REFUSED, audit::EXPORT, audit::DOWNLOAD];
+            let share = ends.iter().position(|end| id.ends_with(end));
+            shares.entry(share).or_default().push(id);
+        }
+        for ids in shares.into_values() {
             let surplus = ids.len().saturating_sub(self.options.audit_keep);
             for old in ids[..surplus].chunks(AT_ONCE) {
                 let txn = old.iter().fold(Txn::new(), |txn, id| {

@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 /// How every token begins, so that people and scanners of leaked secrets recognise one.
-pub(crate) const PREFIX: &str = "ptl_";
+pub const PREFIX: &str = "ptl_";
 
 /// A new token. Its `Debug` output does not show it.
 #[derive(Clone)]

@@ -10,6 +10,7 @@ use portolan_consensus::{MemberId, MembershipChange};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::identity::Client;
 use crate::members::add_standby;
 use crate::openapi::{Operation, Reply};
 use crate::{ApiError, ApiState, check_address, json};
@@ -25,6 +26,7 @@ pub(crate) struct Learner(MemberId, String, #[serde(default)] Option<String>);
 /// `POST /add-learner`: `[2, "127.0.0.1:21002"]`, and a standby's code as a third item beyond loopback.
 pub(crate) async fn add_learner(
     State(state): State<Arc<ApiState>>,
+    client: Client,
     request: Request,
 ) -> Result<NewMembership, ClusterError> {
     let body = json::read(request, BODY_LIMIT).await?;
@@ -33,17 +35,19 @@ pub(crate) async fn add_learner(
         r#"[<id>, "<host>:<port>"], and the standby's code as a third item beyond loopback"#,
     )?;
     check_address(&address).map_err(|error| ApiError::invalid(error.to_string()).at("[1]"))?;
-    let change = add_standby(&state.member, id, address, code, "[2]").await?;
+    let change = add_standby(&state.member, &client, id, address, code, "[2]").await?;
     Ok(NewMembership { change })
 }
 
 /// `POST /change-membership`: `[1, 2]`
 pub(crate) async fn change_membership(
     State(state): State<Arc<ApiState>>,
+    client: Client,
     request: Request,
 ) -> Result<NewMembership, ClusterError> {
     let body = json::read(request, BODY_LIMIT).await?;
     let ids: BTreeSet<MemberId> = json::parse(&body, "the voters' ids: [<id>, ...]")?;
+    client.changed("voters", state.member.voters(), &ids);
     let change = state.member.change_membership(ids).await?;
     Ok(NewMembership { change })
 }

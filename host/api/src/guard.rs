@@ -6,16 +6,19 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use axum::extract::{FromRequestParts as _, Query, RawPathParams, Request};
+use axum::extract::{FromRequestParts as _, RawPathParams, Request};
 use axum::response::Response;
 use futures_util::FutureExt as _;
 use http::{Method, StatusCode, Uri};
-use portolan_access::{Access, AuditEntry, Identity, LoginError, Permit, Scope, Target, Verb};
+use portolan_access::{Access, Clearance, Identity, LoginError, Permit, Scope, Target, Verb};
+use portolan_consensus::Member;
 use portolan_dns::ZoneName;
 
+use crate::audited::{Audited, pairs};
 use crate::connection::Connection;
 use crate::identity::{Client, identify};
-use crate::route::Route;
+use crate::route::{Download, Route};
+use crate::supervisor::Supervisor;
 use crate::{ApiError, ApiState, Hosts};
 
 /// The guard of one route.
@@ -23,6 +26,8 @@ pub(crate) struct Guard {
     scope: Scope,
     verbs: Vec<(Method, Verb)>,
     item: Item,
+    download: Option<Download>,
+    member: Member,
     access: Arc<Access>,
     hosts: Arc<Hosts>,
 }
@@ -46,8 +51,8 @@ enum Item {
 pub(crate) struct Entered {
     pub(crate) permit: Option<Permit>,
     pub(crate) identity: Identity,
-    /// What the audit is told about it, as soon as its status is known.
-    pub(crate) record: Option<AuditEntry>,
+    /// None for a read that the audit does not record.
+    pub(crate) supervisor: Option<Arc<Supervisor>>,
 }
 
 /// A request that may not.
@@ -55,7 +60,7 @@ pub(crate) struct Refused {
     error: ApiError,
     /// The address that has shown a wrong credential.
     guessed_from: Option<IpAddr>,
-    record: Option<AuditEntry>,
+    record: Option<Audited>,
 }
 
 impl Guard {
@@ -78,6 +83,8 @@ impl Guard {
                 .map(|it| (it.method.clone(), it.verb))
                 .collect(),
             item,
+            download: route.download,
+            member: state.member.clone(),
             access: Arc::clone(&state.access),
             hosts: Arc::clone(&state.hosts),
         }
@@ -89,6 +96,8 @@ impl Guard {
             scope: Scope::Public,
             verbs: Vec::new(),
             item: Item::None,
+            download: None,
+            member: state.member.clone(),
             access: Arc::clone(&state.access),
             hosts: Arc::clone(&state.hosts),
         }
@@ -105,7 +114,7 @@ impl Guard {
             return Ok(Entered {
                 permit,
                 identity: Identity::nobody(),
-                record: None,
+                supervisor: None,
             });
         }
         self.refuse_browsers(request).map_err(Refused::only)?;
@@ -115,7 +124,7 @@ impl Guard {
             return Ok(Entered {
                 permit: None,
                 identity: Identity::nobody(),
-                record: None,
+                supervisor: None,
             });
         }
         let verb = self.verb(request);
@@ -145,13 +154,33 @@ impl Guard {
             Ok(permit) => permit,
             Err(too_many) => return Err(refused(too_many.into(), record)),
         };
-        let client = Client::new(identity.clone(), address, Some(&permit));
+        let supervisor = self.supervisor(verb, &identity, record);
+        let client = Client {
+            supervisor: supervisor.clone(),
+            ..Client::new(identity.clone(), address, Some(&permit))
+        };
         request.extensions_mut().insert(client);
         Ok(Entered {
             permit: Some(permit),
             identity,
-            record,
+            supervisor,
         })
+    }
+
+    /// Changes and backups are checked by the leader; other reads by this member's copy of the tokens alone.
+    fn supervisor(
+        &self,
+        verb: Verb,
+        identity: &Identity,
+        record: Option<Audited>,
+    ) -> Option<Arc<Supervisor>> {
+        let clearance = match verb == Verb::Write || self.download == Some(Download::Backup) {
+            true => Clearance::new(&self.access, identity, self.scope, verb),
+            false => None,
+        };
+        let confirms = (self.scope != Scope::Keys).then_some(&self.member);
+        let has_work = clearance.is_some() || record.is_some();
+        has_work.then(|| Supervisor::new(&self.access, clearance, confirms, record))
     }
 
     /// Whether the route's requests are work that clients ask for.
@@ -219,38 +248,47 @@ impl Guard {
         let is_told = error != LoginError::NotReady && (error.is_guess() || verb == Verb::Write);
         let record = is_told && self.access.is_news(address);
         Box::new(Refused {
-            record: record.then(|| entry(request, address, &Identity::nobody())),
+            record: record.then(|| Audited::new(request, address, &Identity::nobody())),
             guessed_from: address.filter(|_| error.is_guess()),
             error: error.into(),
         })
     }
 
-    /// What the audit is told: every change of anything but the user's keys.
+    /// What the audit is told: every change of anything but the user's keys, and downloads.
     fn record(
         &self,
         request: &Request,
         verb: Verb,
         address: Option<IpAddr>,
         identity: &Identity,
-    ) -> Option<AuditEntry> {
-        let is_told = verb == Verb::Write && self.scope != Scope::Keys;
-        is_told.then(|| entry(request, address, identity))
+    ) -> Option<Audited> {
+        let is_export = match self.download {
+            _ if verb == Verb::Write && self.scope != Scope::Keys => false,
+            None => return None,
+            Some(_) if !matches!(*request.method(), Method::GET | Method::HEAD) => return None,
+            Some(Download::Backup) => false,
+            Some(Download::Export) if omits_values(request.uri()) => return None,
+            Some(Download::Export) => true,
+        };
+        Some(Audited {
+            is_export,
+            ..Audited::new(request, address, identity)
+        })
     }
 
     /// Tells the audit how a request ended.
-    pub(crate) fn close(&self, record: Option<AuditEntry>, response: &Response) {
-        let Some(record) = record else { return };
+    pub(crate) fn close(&self, record: Option<Audited>, response: &Response) {
+        let Some(mut record) = record else { return };
         let extensions = response.extensions();
-        self.access.record(AuditEntry {
-            status: response.status().as_u16(),
-            code: extensions.get::<ErrorCode>().map(|it| it.0.to_owned()),
-            note: extensions.get::<Note>().map(|it| it.0.clone()),
-            ..record
-        });
+        if let Some(Note(note)) = extensions.get() {
+            record.entry.note = Some(note.clone());
+        }
+        let code = extensions.get::<ErrorCode>().map(|it| it.0);
+        record.close(&self.access, response.status(), code);
     }
 
     /// Waits as long as the refusal of a wrong credential takes, and returns it.
-    pub(crate) async fn settle(&self, refused: Refused) -> (ApiError, Option<AuditEntry>) {
+    pub(crate) async fn settle(&self, refused: Refused) -> (ApiError, Option<Audited>) {
         let Refused {
             error,
             guessed_from,
@@ -286,11 +324,9 @@ pub(crate) async fn may_read_details(access: &Access, request: Request) -> Resul
         // The answer tells whether a token is right, so guesses are audited and slow here as anywhere.
         Err(_) => {
             if access.is_news(address) {
-                access.record(AuditEntry {
-                    status: StatusCode::UNAUTHORIZED.as_u16(),
-                    note: Some("answered without details".to_owned()),
-                    ..entry(&request, address, &Identity::nobody())
-                });
+                let mut record = Audited::new(&request, address, &Identity::nobody());
+                record.entry.note = Some("answered without details".to_owned());
+                record.close(access, StatusCode::UNAUTHORIZED, None);
             }
             if let Some(address) = address {
                 access.slow_down(address).await?;
@@ -309,17 +345,6 @@ pub(crate) struct ErrorCode(pub(crate) &'static str);
 #[derive(Clone)]
 pub(crate) struct Note(pub(crate) String);
 
-fn entry(request: &Request, address: Option<IpAddr>, identity: &Identity) -> AuditEntry {
-    AuditEntry {
-        who: identity.name().to_string(),
-        role: identity.role_name().to_owned(),
-        address: address.map(|address| address.to_canonical()),
-        method: request.method().to_string(),
-        path: request.uri().path().to_owned(),
-        ..AuditEntry::default()
-    }
-}
-
 /// Whether the query asks for passwords: `?secrets=true`. That needs the same right as a change, and is in the
 /// audit like one.
 fn reveals_secrets(uri: &Uri) -> bool {
@@ -327,9 +352,10 @@ fn reveals_secrets(uri: &Uri) -> bool {
     uri.query().is_some() && pairs(uri).iter().any(asks)
 }
 
-/// The query, decoded as the handlers decode it.
-fn pairs(uri: &Uri) -> Vec<(String, String)> {
-    Query::try_from_uri(uri).map_or_else(|_| Vec::new(), |Query(pairs)| pairs)
+/// Whether a list has only the names of keys. `/read-all` has no such option, and ignores it.
+fn omits_values(uri: &Uri) -> bool {
+    let asks = |(name, value): &(String, String)| name == "keys_only" && value == "true";
+    uri.path() == "/api/v1/kv" && pairs(uri).iter().any(asks)
 }
 
 /// A zone's name as the store has it.

@@ -1,17 +1,21 @@
 //! Who sends a request: from its credentials, and in its extensions for the handlers.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use axum::extract::{FromRequestParts, Request};
 use http::request::Parts;
 use http::{Extensions, StatusCode, header};
 use portolan_access::{
-    Access, Credentials, Identity, LoginError, Permit, Room, Scope, Target, Verb,
+    Access, Credentials, Identity, LoginError, Permit, Room, Scope, TOKEN_PREFIX, Target, Verb,
 };
+use serde::Serialize;
+use serde_json::json;
 
 use crate::ApiError;
 use crate::connection::Connection;
 use crate::openapi::Argument;
+use crate::supervisor::Supervisor;
 
 /// The client of a request. The guard of the route puts it into the request's extensions.
 #[derive(Clone)]
@@ -20,6 +24,8 @@ pub(crate) struct Client {
     pub(crate) address: Option<IpAddr>,
     /// The room that its bodies share.
     pub(crate) room: Option<Room>,
+    /// None for a read that the audit does not record.
+    pub(crate) supervisor: Option<Arc<Supervisor>>,
 }
 
 impl Client {
@@ -32,6 +38,7 @@ impl Client {
             identity,
             address,
             room: permit.and_then(Permit::room).cloned(),
+            supervisor: None,
         }
     }
 
@@ -50,6 +57,13 @@ impl Client {
     pub(crate) fn may(&self, scope: Scope, verb: Verb, target: Target<'_>) -> Result<(), ApiError> {
         Ok(self.identity.may(scope, verb, target)?)
     }
+
+    /// Tells the audit of a change that the documents in the store do not show. `None` stands for no value.
+    pub(crate) fn changed(&self, what: &str, before: impl Serialize, after: impl Serialize) {
+        if let Some(supervisor) = &self.supervisor {
+            supervisor.edit(|it| it.entry.compare(what, || (json!(before), json!(after))));
+        }
+    }
 }
 
 impl Argument for Client {}
@@ -65,24 +79,40 @@ impl<S: Sync> FromRequestParts<S> for Client {
 /// Who sends a request, by its token or by the certificate of its connection.
 pub(crate) fn identify(access: &Access, request: &Request) -> Result<Identity, LoginError> {
     let connection = request.extensions().get::<Connection>();
-    access.identify(Credentials {
+    let certificate = connection.and_then(|it| it.certificate.as_deref());
+    let identity = access.identify(Credentials {
         token: token(request)?,
-        certificate: connection.and_then(|it| it.certificate.as_deref()),
-    })
+        certificate,
+    });
+    match identity {
+        // The client has tried, and needs to know what is wrong with its header.
+        Err(LoginError::Missing) if request.headers().contains_key(header::AUTHORIZATION) => {
+            Err(LoginError::Malformed)
+        }
+        identity => identity,
+    }
 }
 
-/// The token in `Authorization: Bearer …` (RFC 6750, 2.1).
+/// The token in `Authorization: Bearer …` (RFC 6750, 2.1). Credentials of other schemes are meant for a proxy in
+/// front of this member, and count as none.
 fn token(request: &Request) -> Result<Option<&str>, LoginError> {
-    let mut headers = request.headers().get_all(header::AUTHORIZATION).iter();
-    let (Some(value), second) = (headers.next(), headers.next()) else {
-        return Ok(None);
-    };
-    let value = value.to_str().ok().filter(|_| second.is_none());
-    let parts = value.and_then(|value| value.trim().split_once(' '));
-    match parts {
-        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => Ok(Some(token.trim())),
-        _ => Err(LoginError::Malformed),
+    let mut token = None;
+    for value in request.headers().get_all(header::AUTHORIZATION) {
+        let mut words = value
+            .as_bytes()
+            .trim_ascii()
+            .splitn(2, u8::is_ascii_whitespace);
+        let scheme = words.next().unwrap_or_default();
+        if scheme.eq_ignore_ascii_case(b"bearer") {
+            let shown = words.next().and_then(|it| str::from_utf8(it).ok());
+            let shown = shown.filter(|_| token.is_none());
+            token = Some(shown.ok_or(LoginError::Malformed)?.trim());
+        } else if scheme.starts_with(TOKEN_PREFIX.as_bytes()) {
+            // Its sender means to act with this token's role, and not as an administrator.
+            return Err(LoginError::Malformed);
+        }
     }
+    Ok(token)
 }
 
 #[cfg(test)]
@@ -104,12 +134,9 @@ mod tests {
         assert_eq!(read(&[]), Ok(None));
         assert_eq!(read(&["Bearer abc"]), Ok(Some("abc".into())));
         assert_eq!(read(&["bearer  abc "]), Ok(Some("abc".into())));
-        for wrong in [
-            &["abc"][..],
-            &["Basic abc"],
-            &["Bearer"],
-            &["Bearer a", "Bearer b"],
-        ] {
+        assert_eq!(read(&["Basic abc"]), Ok(None));
+        assert_eq!(read(&["Basic a", "Bearer b"]), Ok(Some("b".into())));
+        for wrong in [&["ptl_abc"][..], &["Bearer"], &["Bearer a", "Bearer b"]] {
             assert_eq!(read(wrong), Err(LoginError::Malformed), "{wrong:?}");
         }
     }

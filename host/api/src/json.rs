@@ -3,6 +3,8 @@
 //! Malformed JSON is 400 with line and column. JSON of the wrong shape is 422 with what was expected. The
 //! `Content-Type` is ignored: `curl -d` declares a form, and the routes accept only JSON anyway.
 
+use std::time::{Duration, Instant};
+
 use axum::extract::{FromRequest, Request};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
@@ -19,6 +21,8 @@ use crate::upload::{Received, receive};
 
 /// The largest body of a native route.
 const NATIVE_LIMIT: usize = 4 << 20;
+/// If a body takes longer than this, its client's right is confirmed again.
+const SLOW: Duration = Duration::from_millis(100);
 
 /// A request's body as JSON. Fails in the native form if it does not match `T`.
 #[derive(Debug)]
@@ -54,7 +58,15 @@ impl<T: JsonSchema> Reply for Json<T> {
 /// The request's body, at most `limit` bytes of it.
 pub(crate) async fn read(mut request: Request, limit: usize) -> Result<Received, ApiError> {
     let client = request.extensions_mut().remove::<Client>();
-    receive(request.into_body(), limit, client.as_ref()).await
+    let began = Instant::now();
+    let received = receive(request.into_body(), limit, client.as_ref()).await?;
+    // Otherwise a client could hold the end of its body back until its token is revoked.
+    if let Some(supervisor) = client.and_then(|client| client.supervisor)
+        && began.elapsed() > SLOW
+    {
+        supervisor.confirm().await?;
+    }
+    Ok(received)
 }
 
 /// Parses a body. `expected` describes the body that the route takes, in words or by example, for the error

@@ -8,6 +8,7 @@ use portolan_consensus::{Error as StoreError, Member, MemberId, MembershipChange
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::identity::Client;
 use crate::json::Json;
 use crate::params::Names;
 use crate::replies::Created;
@@ -69,10 +70,11 @@ pub(crate) async fn list(State(state): Shared) -> Json<Members> {
 /// `POST /api/v1/members`: adds a standby as a learner.
 pub(crate) async fn add(
     State(state): Shared,
+    client: Client,
     Json(NewMember { id, address, code }): Json<NewMember>,
 ) -> Result<Created<Changed>, ApiError> {
     check(&address)?;
-    let change = add_standby(&state.member, id, address, code, "code").await?;
+    let change = add_standby(&state.member, &client, id, address, code, "code").await?;
     let added = changed(&state.member, id, Ok(change))?;
     Ok(Created(added.0))
 }
@@ -81,24 +83,34 @@ pub(crate) async fn add(
 /// request.
 pub(crate) async fn add_standby(
     member: &Member,
+    client: &Client,
     id: MemberId,
     address: String,
     code: Option<String>,
     at: &str,
 ) -> Result<MembershipChange, ApiError> {
-    let Some(code) = code else {
-        return Ok(member.add_learner(id, address).await?);
-    };
-    let code: Result<StandbyCode, _> = code.parse();
+    let code = code.map(|code| code.parse::<StandbyCode>()).transpose();
     let code = code.map_err(|error| ApiError::invalid(error.to_string()).at(at))?;
-    Ok(member.add_standby(id, address, &code).await?)
+    tell_address(member, client, id, Some(&address));
+    Ok(match code {
+        Some(code) => member.add_standby(id, address, &code).await?,
+        None => member.add_learner(id, address).await?,
+    })
+}
+
+/// Tells the audit which address a member is to have. That comes first: the change goes on if the client hangs up.
+pub(crate) fn tell_address(member: &Member, client: &Client, id: MemberId, address: Option<&str>) {
+    let what = format!("member/{id} address");
+    client.changed(&what, member.addresses().get(&id), address);
 }
 
 /// `DELETE /api/v1/members/{id}`: a leader hands over first.
 pub(crate) async fn remove(
     State(state): Shared,
+    client: Client,
     Names(id): Names<MemberId>,
 ) -> Result<NoContent, ApiError> {
+    tell_address(&state.member, &client, id, None);
     let removed = state.member.remove_member(id).await;
     removed.map_err(|error| refused(&state.member, error))?;
     Ok(NoContent)
@@ -125,10 +137,12 @@ pub(crate) async fn demote(
 /// `PUT /api/v1/members/{id}/address`: the member may move there afterwards.
 pub(crate) async fn set_address(
     State(state): Shared,
+    client: Client,
     Names(id): Names<MemberId>,
     Json(NewAddress { address }): Json<NewAddress>,
 ) -> Result<Json<Changed>, ApiError> {
     check(&address)?;
+    tell_address(&state.member, &client, id, Some(&address));
     let change = state.member.set_address(id, address).await;
     changed(&state.member, id, change)
 }

@@ -113,13 +113,20 @@ where
                     let Entered {
                         permit,
                         identity,
-                        record,
+                        supervisor,
                     } = entered;
+                    let handler = async {
+                        let Ok(response) = match &supervisor {
+                            Some(supervisor) => supervisor.run(handler).await?,
+                            None => handler.await,
+                        };
+                        Ok(response)
+                    };
                     let answer = contained(handler).instrument(span.clone()).await;
                     let route = Arc::clone(&route);
                     let is_admitted = move || route.guard.still_admits(&identity);
                     let held = answer.and_then(|answer| hold(answer, permit, is_admitted));
-                    (held, record)
+                    (held, supervisor.and_then(|it| it.finish()))
                 }
                 Err(refused) => {
                     let (error, record) = route.guard.settle(*refused).await;
@@ -141,11 +148,11 @@ where
 
 /// The handler's answer, or an error if it panics or takes too long.
 async fn contained(
-    handler: impl Future<Output = Result<Response, Infallible>>,
+    handler: impl Future<Output = Result<Response, ApiError>>,
 ) -> Result<Response, ApiError> {
     let handler = AssertUnwindSafe(handler).catch_unwind();
     match tokio::time::timeout(HANDLER_TIME, handler).await {
-        Ok(Ok(Ok(response))) => Ok(response),
+        Ok(Ok(answer)) => answer,
         // The panic hook has counted and logged it.
         Ok(Err(_panic)) => Err(panicked()),
         Err(_) => Err(ApiError::new(

@@ -9,8 +9,9 @@ use portolan_consensus::{Error as StoreError, MemberId};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::identity::Client;
 use crate::json::Json;
-use crate::members::no_such_member;
+use crate::members::{no_such_member, tell_address};
 use crate::shards::{Data, data};
 use crate::{ApiError, ApiState, check_address};
 
@@ -51,9 +52,12 @@ pub(crate) async fn list(State(state): State<Arc<ApiState>>) -> Data<Peers> {
 /// `POST /api/v1/raft/peers`: adds a standby to the group, or removes a member.
 pub(crate) async fn change(
     State(state): State<Arc<ApiState>>,
+    client: Client,
     Json(change): Json<Change>,
 ) -> Result<Data, ApiError> {
     let member = &state.member;
+    let address = matches!(change.operation, Operation::Add).then_some(change.peer.as_str());
+    tell_address(member, &client, change.id, address);
     match change.operation {
         Operation::Add => {
             check_address(&change.peer)

@@ -23,6 +23,17 @@ pub(crate) struct Route {
     pub(crate) has_zone_query: bool,
     /// Whether `access.public_status` opens the route to everybody.
     pub(crate) can_be_public: bool,
+    /// What its `GET` hands out, if the audit records that.
+    pub(crate) download: Option<Download>,
+}
+
+/// A read that the audit records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Download {
+    /// Everything in the store.
+    Backup,
+    /// Many keys with their values, or the records of a zone.
+    Export,
 }
 
 /// A route without methods.
@@ -34,6 +45,7 @@ pub(crate) fn route(template: impl Into<String>, scope: Scope) -> Route {
         endpoints: Vec::new(),
         has_zone_query: false,
         can_be_public: false,
+        download: None,
     }
 }
 
@@ -62,6 +74,12 @@ impl Route {
     /// The query selects a zone: `?zone=example.com`. Without it, the request is about all zones.
     pub(crate) fn of_one_zone(mut self) -> Self {
         self.has_zone_query = true;
+        self
+    }
+
+    /// The audit records the route's `GET`.
+    pub(crate) fn that_downloads(mut self, download: Download) -> Self {
+        self.download = Some(download);
         self
     }
 

@@ -19,8 +19,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::secret::ContractSecret;
+use crate::audited::Audited;
 use crate::identity::Client;
 use crate::openapi::Operation;
+use crate::supervisor::Supervisor;
 use crate::{ApiError, ApiState, json};
 
 /// Larger than any list of nodes and services.
@@ -144,9 +146,17 @@ async fn take_over(state: &ApiState, request: Request) -> Result<Answer, ApiErro
         None => Ok(Answer::unauthorised()),
         Some(call) => {
             let info = &call.cocoa_basic;
-            let applied = portolan_cocoa::take_over(&state.steering, info).await?;
-            if applied.changed {
-                state.access.record(entry(&client, "/v1/updateClusterInfo"));
+            let record = Audited {
+                entry: entry(&client, "/v1/updateClusterInfo"),
+                is_export: false,
+            };
+            let supervisor = Supervisor::new(&state.access, None, None, Some(record));
+            let push = portolan_cocoa::take_over(&state.steering, info);
+            let applied = supervisor.run(push).await;
+            let record = supervisor.finish();
+            let applied = applied??;
+            if let Some(record) = record.filter(|_| applied.changed) {
+                record.close(&state.access, StatusCode::OK, None);
             }
             let mut answer = Answer::done();
             if !applied.left_out.is_empty() {

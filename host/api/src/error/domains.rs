@@ -1,7 +1,7 @@
 //! The one place where a domain error gets its HTTP status and its code.
 
 use http::StatusCode;
-use portolan_access::{AccessError, Impatient, LoginError, Refusal, TooMany};
+use portolan_access::{AccessError, ClearanceError, Impatient, LoginError, Refusal, TooMany};
 use portolan_consensus::documents::DocumentError;
 use portolan_consensus::{Error as StoreError, TrustError};
 use portolan_dns::ProviderError;
@@ -95,6 +95,18 @@ impl From<LoginError> for ApiError {
             | LoginError::Unknown
             | LoginError::NoRole { .. }
             | LoginError::Malformed => (StatusCode::UNAUTHORIZED, "bad_token"),
+        };
+        Self::new(status, code, error.to_string())
+    }
+}
+
+impl From<ClearanceError> for ApiError {
+    fn from(error: ClearanceError) -> Self {
+        let (status, code) = match error {
+            ClearanceError::Login(error) => return error.into(),
+            ClearanceError::Refused(refusal) => return refusal.into(),
+            ClearanceError::RoleChanged(_) => (StatusCode::SERVICE_UNAVAILABLE, "role_changed"),
+            ClearanceError::NoLeader(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
         };
         Self::new(status, code, error.to_string())
     }

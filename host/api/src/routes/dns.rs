@@ -5,7 +5,7 @@ use portolan_steering::RecordsSpec;
 use serde_json::json;
 
 use crate::dns::{checks, events, services, sites, survivor, webhooks};
-use crate::route::{Route, route};
+use crate::route::{Download, Route, route};
 use crate::{dns, health, v1};
 
 fn at(path: &str) -> Route {
@@ -31,6 +31,7 @@ fn zones() -> Vec<Route> {
         at("/zones/{zone}").delete(dns::remove_zone, "Stop serving a zone"),
         at("/zones/{zone}/records")
             .get(dns::records, "Get desired records")
+            .that_downloads(Download::Export)
             .put(dns::put_records, "Put desired records")
             .also(|it| it.takes::<RecordsSpec>())
             .example(json!({

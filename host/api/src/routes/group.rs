@@ -4,7 +4,7 @@ use portolan_access::Scope;
 use portolan_consensus::{Application, Welcoming};
 use serde_json::json;
 
-use crate::route::{Route, route};
+use crate::route::{Download, Route, route};
 use crate::{
     access, health, invitations, key, members, metrics, peers, plugins, raft_peers, snapshot,
     status, tls,
@@ -24,6 +24,7 @@ pub(super) fn operations() -> Vec<Route> {
         route("/api/v1/status", Scope::Status).get(status::show, "Get the status"),
         route("/api/v1/snapshot", Scope::Backup)
             .get(snapshot::show, "Download a backup")
+            .that_downloads(Download::Backup)
             .also(|it| it.answers_with("application/octet-stream")),
         route("/api/v1/key", Scope::Backup).get(key::show, "Get the state of the cluster key"),
         route("/api/v1/key/rotate", Scope::Backup)

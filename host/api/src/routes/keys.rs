@@ -4,13 +4,14 @@ use portolan_access::Scope;
 use serde_json::json;
 
 use crate::kv::{leases, txn, watch};
-use crate::route::{Route, route};
+use crate::route::{Download, Route, route};
 use crate::{cluster, kv, kv_contract, metrics};
 
 pub(super) fn native() -> Vec<Route> {
     vec![
         route("/api/v1/kv", Scope::Keys)
             .get(kv::list, "List keys")
+            .that_downloads(Download::Export)
             .also(|it| it.fails(&[409])),
         route("/api/v1/kv/{*key}", Scope::Keys)
             .get(kv::get, "Get a key")
@@ -55,6 +56,7 @@ pub(super) fn contract() -> Vec<Route> {
             .example(json!("greeting")),
         route("/read-all", Scope::Keys)
             .get(kv_contract::read_all, "Read all")
+            .that_downloads(Download::Export)
             .also(kv_contract::describe_read_all),
         route("/add-learner", Scope::Members)
             .post(cluster::add_learner, "Add a learner")

@@ -11,6 +11,7 @@ use super::envelope::{
     Body, Data, Envelope, Made, NodesBody, Reveal, Shared, as_400, created, data, done,
 };
 use super::wrapped::{AllShards, Nodes, OneShard};
+use crate::identity::Client;
 use crate::params::{Names, Params};
 use crate::{ApiError, json};
 
@@ -177,6 +178,7 @@ pub(crate) struct NewMaster {
 /// left out.
 pub(crate) async fn failover(
     State(state): Shared,
+    client: Client,
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     request: Request,
 ) -> Result<Data<NewMaster>, ApiError> {
@@ -187,6 +189,8 @@ pub(crate) async fn failover(
         json::parse(&bytes, "").map_err(as_400)?
     };
     let options = body.options.unwrap_or_default();
+    client.changed("failover force", false, body.force);
+    client.changed("failover force_on_timeout", false, options.force_on_timeout);
     let request = FailoverRequest {
         preferred: Some(body.preferred_node_id).filter(|id| !id.is_empty()),
         force: body.force,

@@ -1,0 +1,128 @@
+//! What the audit is told about a request: its query, and the documents that it has changed.
+
+use std::net::IpAddr;
+
+use axum::extract::{Query, Request};
+use http::{StatusCode, Uri};
+use portolan_access::{Access, AuditEntry, Identity};
+use portolan_consensus::{Member, Op, Space, Txn};
+use serde_json::Value;
+
+/// The documents whose changes the audit shows, those that say most first. It shows no others: not the users' keys,
+/// and no journals or indexes.
+const DOCUMENTS: [(Space, &str); 15] = [
+    (Space::System, "access/tokens/"),
+    (Space::System, "access/roles/"),
+    (Space::System, "tls/invitations/"),
+    (Space::System, "cluster-key"),
+    (Space::Plugins, "trusted/"),
+    (Space::Steering, "provider/"),
+    (Space::Steering, "site/"),
+    (Space::Steering, "service/"),
+    (Space::Steering, "webhook/"),
+    (Space::Steering, "zone/"),
+    (Space::Steering, "wanted/"),
+    (Space::Shards, "namespace/"),
+    (Space::Shards, "cluster/"),
+    (Space::Shards, "migrations/"),
+    (Space::Shards, "plans/"),
+];
+
+/// The options of queries whose values the audit shows. Any other may be a secret in the wrong place.
+const OPTIONS: [&str; 12] = [
+    "adopt",
+    "allow_empty",
+    "consistency",
+    "digest",
+    "force",
+    "keys_only",
+    "limit",
+    "prefix",
+    "secrets",
+    "status",
+    "to",
+    "zone",
+];
+/// These only tell the pages of one list apart.
+const PAGING: [&str; 2] = ["revision", "start"];
+
+/// A request that is recorded when its answer is known.
+pub(crate) struct Audited {
+    pub(crate) entry: AuditEntry,
+    /// Whether it reads many keys or records. Programs do that all day.
+    pub(crate) is_export: bool,
+}
+
+impl Audited {
+    pub(crate) fn new(request: &Request, address: Option<IpAddr>, identity: &Identity) -> Self {
+        let entry = AuditEntry {
+            who: identity.name().to_string(),
+            role: identity.role_name().to_owned(),
+            address: address.map(|address| address.to_canonical()),
+            method: request.method().to_string(),
+            path: request.uri().path().to_owned(),
+            query: query(request.uri()),
+            ..AuditEntry::default()
+        };
+        Self {
+            entry,
+            is_export: false,
+        }
+    }
+
+    /// Tells the audit how the request ended.
+    pub(crate) fn close(self, access: &Access, status: StatusCode, code: Option<&str>) {
+        let entry = AuditEntry {
+            status: status.as_u16(),
+            code: code.map(str::to_owned),
+            ..self.entry
+        };
+        match self.is_export {
+            true => access.record_export(entry),
+            false => access.record(entry),
+        }
+    }
+}
+
+/// Adds what a transaction changes in the documents that this member has.
+pub(crate) fn summarise(entry: &mut AuditEntry, txn: &Txn, member: &Member) {
+    for (space, prefix) in DOCUMENTS {
+        for op in &txn.ops {
+            let Some(key) = op.key_in(space).filter(|key| key.starts_with(prefix)) else {
+                continue;
+            };
+            entry.compare(key, || {
+                let before = member.peek(space, key);
+                let before = before.map_or(Value::Null, |record| document(&record.value));
+                match op {
+                    Op::Put { value, .. } => (before, document(value)),
+                    Op::Delete { .. } => (before, Value::Null),
+                }
+            });
+        }
+    }
+}
+
+/// A stored document, without the versions around it.
+fn document(text: &[u8]) -> Value {
+    let mut stored: Value = serde_json::from_slice(text).unwrap_or_default();
+    stored.get_mut("document").map_or(Value::Null, Value::take)
+}
+
+/// The query, decoded as the handlers decode it.
+pub(crate) fn pairs(uri: &Uri) -> Vec<(String, String)> {
+    Query::try_from_uri(uri).map_or_else(|_| Vec::new(), |Query(pairs)| pairs)
+}
+
+/// The query for the audit. One mask stands for all unknown options.
+fn query(uri: &Uri) -> Option<String> {
+    let mut pairs = pairs(uri);
+    pairs.retain(|(name, _)| !PAGING.contains(&name.as_str()));
+    let all = pairs.len();
+    pairs.retain(|(name, _)| OPTIONS.contains(&name.as_str()));
+    let others = (pairs.len() < all).then(|| "***".to_owned());
+    let known = pairs
+        .iter()
+        .map(|(name, value)| format!("{name}={}", value.escape_debug()));
+    (all > 0).then(|| known.chain(others).collect::<Vec<_>>().join("&"))
+}

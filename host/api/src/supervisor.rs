@@ -1,0 +1,138 @@
+//! Follows a change or a download from its guard to its answer: its writes carry the client's right, and the audit
+//! learns what they did.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Instant;
+
+use futures_util::future::BoxFuture;
+use http::StatusCode;
+use parking_lot::Mutex;
+use portolan_access::{Access, Clearance};
+use portolan_consensus::{
+    Committer, Error as StoreError, Member, Revision, Txn, WriteHook, with_write_hook,
+};
+
+use crate::ApiError;
+use crate::audited::{Audited, summarise};
+
+/// The supervisor of one request.
+pub(crate) struct Supervisor {
+    access: Arc<Access>,
+    /// None for a client whose right is not in the store.
+    clearance: Option<Clearance>,
+    /// The member that has the leader confirm the right before the handler acts. Writes of keys need none: they are
+    /// transactions and nothing else, while other requests also change members, or call nodes and providers.
+    confirms: Option<Member>,
+    record: Mutex<Option<Audited>>,
+}
+
+impl Supervisor {
+    pub(crate) fn new(
+        access: &Arc<Access>,
+        clearance: Option<Clearance>,
+        confirms: Option<&Member>,
+        record: Option<Audited>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            access: Arc::clone(access),
+            confirms: confirms.filter(|_| clearance.is_some()).cloned(),
+            clearance,
+            record: Mutex::new(record),
+        })
+    }
+
+    /// Runs a handler, and ends it when the group refuses its client.
+    pub(crate) async fn run<T>(
+        self: &Arc<Self>,
+        handler: impl Future<Output = T>,
+    ) -> Result<T, ApiError> {
+        let work = async {
+            if let Some(clearance) = &self.clearance {
+                clearance.wait_for_leader().await?;
+            }
+            self.confirm().await?;
+            Ok::<_, ApiError>(handler.await)
+        };
+        let mut work = pin!(with_write_hook(Arc::<Self>::clone(self), work));
+        poll_fn(|cx| {
+            let polled = work.as_mut().poll(cx);
+            // To the handler, the refusal looks like a lost race, which it would run again.
+            match self.clearance.as_ref().and_then(Clearance::lost) {
+                Some(error) => Poll::Ready(Err(error.into())),
+                None => polled,
+            }
+        })
+        .await
+    }
+
+    /// Has the leader check the token and the role now, with a transaction that has only their guards.
+    pub(crate) async fn confirm(&self) -> Result<(), ApiError> {
+        let Some(member) = &self.confirms else {
+            return Ok(());
+        };
+        let began = Instant::now();
+        match member.txn(Txn::new()).await {
+            // Whatever became of that transaction, the request has changed nothing.
+            Err(StoreError::UnknownOutcome { .. } | StoreError::Interrupted { .. }) => {
+                let waited_ms = began.elapsed().as_millis() as u64;
+                Err(StoreError::NoLeader { waited_ms }.into())
+            }
+            confirmed => Ok(confirmed.map(drop)?),
+        }
+    }
+
+    /// Changes what the audit will be told.
+    pub(crate) fn edit(&self, change: impl FnOnce(&mut Audited)) {
+        if let Some(record) = self.record.lock().as_mut() {
+            change(record);
+        }
+    }
+
+    /// What the audit is to be told, once the answer is known.
+    pub(crate) fn finish(&self) -> Option<Audited> {
+        self.record.lock().take()
+    }
+}
+
+impl WriteHook for Supervisor {
+    fn write<'a>(
+        &'a self,
+        txn: Txn,
+        next: Committer<'a>,
+    ) -> BoxFuture<'a, Result<Revision, StoreError>> {
+        Box::pin(async move {
+            // Before the commit, which still happens if the client hangs up meanwhile.
+            let mut earlier = None;
+            self.edit(|record| {
+                earlier = Some(Box::new(record.entry.clone()));
+                summarise(&mut record.entry, &txn, next.member());
+            });
+            let committed = match &self.clearance {
+                Some(clearance) => clearance.commit(txn, next).await,
+                None => next.commit(Arc::new(txn)).await,
+            };
+            let may_have_happened = matches!(
+                committed,
+                Ok(_) | Err(StoreError::UnknownOutcome { .. } | StoreError::Interrupted { .. })
+            );
+            if let Some(earlier) = earlier.filter(|_| !may_have_happened) {
+                self.edit(|record| record.entry = *earlier);
+            }
+            committed
+        })
+    }
+}
+
+/// A client cannot keep its change out of the audit by hanging up.
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        if let Some(mut record) = self.finish().filter(|record| !record.is_export) {
+            record.entry.note = Some("the client hung up before the answer".to_owned());
+            let status = StatusCode::GATEWAY_TIMEOUT;
+            record.close(&self.access, status, Some("unknown_outcome"));
+        }
+    }
+}
