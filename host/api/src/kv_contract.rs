@@ -9,10 +9,10 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use http::{HeaderName, StatusCode, Uri};
-use portolan_access::{Scope, Target, Verb, decide};
-use portolan_consensus::{Consistency, Key, Limits, Record, Scan, Space, Txn};
+use portolan_access::{Identity, Scope, Target, Verb, decide};
+use portolan_consensus::{Consistency, Key, Limits, Record, Space, State as Keys, Txn};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -31,6 +31,8 @@ const ESCAPED: usize = 6;
 
 /// The size of one piece of `/read-all`, in bytes.
 const CHUNK: usize = 64 << 10;
+/// The most keys that one piece looks at. The client may be allowed to read none of them.
+const CHUNK_KEYS: usize = 4_096;
 
 const WRITE_EXAMPLE: &str =
     r#"{"Put":{"key":"<text>","value":"<text>"}} or {"Del":{"key":"<text>"}}"#;
@@ -108,28 +110,21 @@ pub(crate) async fn read(
 
 /// `GET /read-all`: all keys at one revision, in order; or those of them that the client may read.
 ///
-/// The records share their bytes with the store; their JSON is written piece by piece as the client reads it,
-/// so a large space is never in memory twice.
+/// The answer walks through a state that it shares with the store, piece by piece as the client reads. So it needs the
+/// same memory for any number of keys.
 pub(crate) async fn read_all(
     State(state): State<Arc<ApiState>>,
     client: Client,
     uri: Uri,
 ) -> Result<Response, ReadError> {
     let consistency = consistency(&uri)?;
-    let mut page = state
-        .member
-        .scan(Space::User, Scan::default(), consistency)
-        .await?;
-    let role = client.identity.role();
-    if decide(role, Scope::Keys, Verb::Read, Target::All).is_err() {
-        page.items
-            .retain(|(key, _)| decide(role, Scope::Keys, Verb::Read, Target::One(key)).is_ok());
-    }
-    let pieces = Pieces {
-        items: page.items.into_iter(),
-        at: Place::Start,
-    };
-    let body = Body::from_stream(stream::iter(pieces.map(Ok::<_, Infallible>)));
+    let pieces = Pieces::new(state.member.state(consistency).await?, client.identity);
+    let pieces = stream::iter(pieces).then(|piece| async {
+        // Heartbeats share this thread.
+        tokio::task::yield_now().await;
+        Ok::<_, Infallible>(piece)
+    });
+    let body = Body::from_stream(pieces);
     Ok(json::raw(StatusCode::OK, body))
 }
 
@@ -167,40 +162,57 @@ fn answers(operation: &mut Operation<'_>, schema: serde_json::Value) {
 
 /// The JSON of `/read-all`, in pieces of about [`CHUNK`].
 struct Pieces {
-    items: std::vec::IntoIter<(Key, Record)>,
+    keys: Keys,
+    reader: Identity,
     at: Place,
+    /// What goes before the next pair.
+    separator: &'static str,
 }
 
 enum Place {
     Start,
-    Middle,
+    Before(Key),
     End,
+}
+
+impl Pieces {
+    fn new(keys: Keys, reader: Identity) -> Self {
+        Self {
+            keys,
+            reader,
+            at: Place::Start,
+            separator: "",
+        }
+    }
 }
 
 impl Iterator for Pieces {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
-        let (mut piece, mut separator) = match self.at {
-            Place::Start => (br#"{"OK":["#.to_vec(), ""),
-            Place::Middle => (Vec::with_capacity(CHUNK), ","),
+        let (mut piece, start) = match std::mem::replace(&mut self.at, Place::End) {
+            Place::Start => (br#"{"OK":["#.to_vec(), Key::default()),
+            Place::Before(key) => (Vec::with_capacity(CHUNK), key),
             Place::End => return None,
         };
-        self.at = Place::Middle;
-        while piece.len() < CHUNK {
-            let Some((key, record)) = self.items.next() else {
-                piece.extend_from_slice(b"]}");
-                self.at = Place::End;
-                break;
-            };
-            piece.extend_from_slice(separator.as_bytes());
-            separator = ",";
+        let role = self.reader.role();
+        for (seen, (key, record)) in self.keys.range(Space::User, "", &start).enumerate() {
+            if piece.len() >= CHUNK || seen == CHUNK_KEYS {
+                self.at = Place::Before(key);
+                return Some(piece.into());
+            }
+            if decide(role, Scope::Keys, Verb::Read, Target::One(&key)).is_err() {
+                continue;
+            }
+            piece.extend_from_slice(self.separator.as_bytes());
+            self.separator = ",";
             piece.extend_from_slice(br#"{"k":"#);
             write_text(&mut piece, &key);
             piece.extend_from_slice(br#","v":"#);
             write_text(&mut piece, &text(&record));
             piece.push(b'}');
         }
+        piece.extend_from_slice(b"]}");
         Some(piece.into())
     }
 }
@@ -296,11 +308,11 @@ mod tests {
     use super::*;
 
     fn pieces(items: Vec<(Key, Record)>) -> Vec<Bytes> {
-        Pieces {
-            items: items.into_iter(),
-            at: Place::Start,
+        let mut keys = Keys::default();
+        for (key, record) in items {
+            keys.set(Space::User, key, Some(record));
         }
-        .collect()
+        Pieces::new(keys, Identity::anonymous()).collect()
     }
 
     fn item(key: &str, value: &str) -> (Key, Record) {
@@ -339,7 +351,6 @@ mod tests {
     #[test]
     fn a_last_item_that_fills_its_piece_still_closes_the_document() {
         let pieces = pieces(vec![item("a", &"v".repeat(CHUNK))]);
-        assert_eq!(pieces.len(), 2);
         assert!(serde_json::from_slice::<serde_json::Value>(&pieces.concat()).is_ok());
     }
 
