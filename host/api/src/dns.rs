@@ -14,6 +14,7 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::response::NoContent;
 use http::StatusCode;
+use portolan_consensus::Revision;
 use portolan_nameserver::{delete_zone, served_zones};
 use portolan_steering::{
     AccountZones, BindingSpec, BindingView, HistoryEntry, PlanView, RecordsView, ZoneChange,
@@ -26,7 +27,8 @@ use serde_json::Value;
 use self::bodies::{Patch, Unparsed};
 use crate::identity::Client;
 use crate::json::{self, Json};
-use crate::params::{Expected, Force, Names, Params};
+use crate::params::{Force, Names, Params};
+use crate::preconditions::{Preconditions, revision};
 use crate::replies::{Accepted, Document};
 use crate::streamed::Streamed;
 use crate::{ApiError, ApiState};
@@ -123,15 +125,19 @@ pub(crate) async fn put_provider(
     client: Client,
     Names(name): Names,
     Params(Force { force }): Params<Force>,
-    Expected(revision): Expected,
+    conditions: Preconditions,
     Unparsed(body, _): Unparsed<BindingSpec>,
 ) -> Result<Document<BindingView>, ApiError> {
-    let revision = grants::check(&state, &client, &name, &body, revision).await?;
-    Ok(state
-        .steering
-        .put_binding(&name, body, revision, force)
-        .await?
-        .into())
+    let (state, client, name, body) = (&state, &client, &name, &body);
+    let change = |revision| async move {
+        let revision = grants::check(state, client, name, body, revision).await?;
+        let changed = state
+            .steering
+            .put_binding(name, body.clone(), revision, force);
+        changed.await.map_err(ApiError::from)
+    };
+    let current = || current_provider(state, name);
+    Ok(conditions.apply(current, change).await?.into())
 }
 
 /// `PATCH /api/v1/dns/providers/{name}`: a JSON merge patch.
@@ -140,15 +146,19 @@ pub(crate) async fn patch_provider(
     client: Client,
     Names(name): Names,
     Params(Force { force }): Params<Force>,
-    Expected(revision): Expected,
+    conditions: Preconditions,
     Unparsed(patch, _): Unparsed<Patch<BindingSpec>>,
 ) -> Result<Document<BindingView>, ApiError> {
-    let revision = grants::check(&state, &client, &name, &patch, revision).await?;
-    Ok(state
-        .steering
-        .patch_binding(&name, patch, revision, force)
-        .await?
-        .into())
+    let (state, client, name, patch) = (&state, &client, &name, &patch);
+    let change = |revision| async move {
+        let revision = grants::check(state, client, name, patch, revision).await?;
+        let changed = state
+            .steering
+            .patch_binding(name, patch.clone(), revision, force);
+        changed.await.map_err(ApiError::from)
+    };
+    let current = || current_provider(state, name);
+    Ok(conditions.apply(current, change).await?.into())
 }
 
 /// `DELETE /api/v1/dns/providers/{name}`
@@ -156,13 +166,17 @@ pub(crate) async fn delete_provider(
     State(state): Shared,
     Names(name): Names,
     Params(Force { force }): Params<Force>,
-    Expected(revision): Expected,
+    conditions: Preconditions,
 ) -> Result<NoContent, ApiError> {
-    state
-        .steering
-        .delete_binding(&name, revision, force)
-        .await?;
+    let change = |revision| state.steering.delete_binding(&name, revision, force);
+    let current = || current_provider(&state, &name);
+    conditions.apply(current, change).await?;
     Ok(NoContent)
+}
+
+/// The revision of a provider; none if it does not exist.
+async fn current_provider(state: &ApiState, name: &str) -> Result<Option<Revision>, ApiError> {
+    revision(state.steering.binding(name), |view| view.revision).await
 }
 
 /// `GET /api/v1/dns/zones/{zone}/records`
@@ -178,16 +192,18 @@ pub(crate) async fn put_records(
     State(state): Shared,
     Names(zone): Names,
     Params(AllowEmpty { allow_empty }): Params<AllowEmpty>,
-    Expected(revision): Expected,
+    conditions: Preconditions,
     request: Request,
 ) -> Result<Document<RecordsView>, ApiError> {
     let body = json::read(request, RECORDS_LIMIT).await?;
-    let body: Value = json::parse(&body, "")?;
-    Ok(state
-        .steering
-        .put_records(&zone, body, revision, allow_empty)
-        .await?
-        .into())
+    let (steering, zone, body) = (&state.steering, &zone, &body);
+    let change = |revision| async move {
+        let body: Value = json::parse(body, "")?;
+        let changed = steering.put_records(zone, body, revision, allow_empty);
+        changed.await.map_err(ApiError::from)
+    };
+    let current = || revision(steering.records(zone), |view| view.revision);
+    Ok(conditions.apply(current, change).await?.into())
 }
 
 /// `GET /api/v1/dns/zones/{zone}/history`

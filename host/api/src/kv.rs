@@ -12,7 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use http::{StatusCode, header};
 use portolan_access::{Scope, Target, Verb};
-use portolan_consensus::{Consistency, Key, Revision};
+use portolan_consensus::{Consistency, Error as StoreError, Key, Revision};
 use portolan_kv::{Comparison, Expectation, LeaseId, Listing, Step, Transaction};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,8 @@ use self::item::Item;
 use crate::identity::Client;
 use crate::json::{self, Json};
 use crate::openapi::Operation;
-use crate::params::{Expected, Freshness, Names, Params, set_etag};
+use crate::params::{Freshness, Names, Params, set_etag};
+use crate::preconditions::Preconditions;
 use crate::replies::Document;
 use crate::{ApiError, ApiState, sse};
 
@@ -108,17 +109,25 @@ pub(crate) async fn get(
     client: Client,
     Names(key): Names<Key>,
     Params(Freshness { consistency }): Params<Freshness>,
+    conditions: Preconditions,
 ) -> Result<Response, ApiError> {
     client.may(Scope::Keys, Verb::Read, Target::One(&key))?;
     let item = state.kv.get(&key, consistency).await?;
-    let item = item.ok_or_else(|| ApiError::not_found(format!("there is no key {key:?}")))?;
+    let Some(item) = item else {
+        // Only now: a key may be older than the limit.
+        check_length(&state, &key)?;
+        return Err(ApiError::not_found(format!("there is no key {key:?}")));
+    };
     let media_type = str::from_utf8(&item.value).map_or(BINARY, |_| TEXT);
     // A browser must never run a value as a page or a script of the console's origin.
     let headers = [
         (header::CONTENT_TYPE, media_type),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
-    let mut response = (headers, item.value).into_response();
+    let mut response = match conditions.is_cached(item.revision)? {
+        true => StatusCode::NOT_MODIFIED.into_response(),
+        false => (headers, item.value).into_response(),
+    };
     set_etag(response.headers_mut(), item.revision);
     Ok(response)
 }
@@ -127,6 +136,7 @@ pub(crate) fn describe_get(operation: &mut Operation<'_>) {
     operation.answers_with("text/plain");
     operation.answers_with(BINARY);
     operation.tags_its_answer();
+    operation.response(304);
 }
 
 /// `PUT /api/v1/kv/{key}`: the body is the value, whatever its type.
@@ -135,14 +145,14 @@ pub(crate) async fn put(
     client: Client,
     Names(key): Names<Key>,
     Params(Leased { lease }): Params<Leased>,
-    Expected(expected): Expected,
+    conditions: Preconditions,
     request: Request,
 ) -> Result<Document<Written>, ApiError> {
     client.may(Scope::Keys, Verb::Write, Target::One(&key))?;
     let body = json::read(request, state.limits.max_value_bytes).await?;
     // A slice of the body would keep the connection's whole read buffer alive.
     let step = Step::Put(key.clone(), Bytes::copy_from_slice(&body), lease);
-    let revision = change(&state, &key, expected, step).await?;
+    let revision = change(&state, &key, conditions, step).await?;
     Ok(Document(Written { revision }, revision))
 }
 
@@ -151,14 +161,41 @@ pub(crate) async fn delete(
     State(state): Shared,
     client: Client,
     Names(key): Names<Key>,
-    Expected(expected): Expected,
+    conditions: Preconditions,
 ) -> Result<Json<Written>, ApiError> {
     client.may(Scope::Keys, Verb::Write, Target::One(&key))?;
-    let revision = change(&state, &key, expected, Step::Delete(key.clone())).await?;
+    let revision = change(&state, &key, conditions, Step::Delete(key.clone())).await?;
     Ok(Json(Written { revision }))
 }
 
+fn check_length(state: &ApiState, key: &str) -> Result<(), StoreError> {
+    let limit = state.limits.max_key_bytes;
+    if key.len() <= limit {
+        return Ok(());
+    }
+    Err(StoreError::TooLarge {
+        what: "key".to_owned(),
+        bytes: key.len() as u64,
+        limit: limit as u64,
+    })
+}
+
 async fn change(
+    state: &ApiState,
+    key: &Key,
+    conditions: Preconditions,
+    step: Step,
+) -> Result<Revision, ApiError> {
+    check_length(state, key)?;
+    let current = || async {
+        let item = state.kv.get(key, Consistency::Linearizable).await?;
+        Ok(item.map(|item| item.revision))
+    };
+    let change = |expected| change_at(state, key, expected, step.clone());
+    conditions.even_if_absent().apply(current, change).await
+}
+
+async fn change_at(
     state: &ApiState,
     key: &Key,
     expected: Option<Revision>,

@@ -35,6 +35,7 @@ mod openapi;
 mod params;
 mod peers;
 mod plugins;
+mod preconditions;
 mod raft_peers;
 mod replies;
 mod route;

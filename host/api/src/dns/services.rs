@@ -2,15 +2,17 @@
 
 use axum::extract::State;
 use axum::response::NoContent;
+use portolan_consensus::Revision;
 use portolan_steering::{ServiceSpec, ServiceView};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::bodies::{Patch, Unparsed};
 use super::{Document, Shared};
-use crate::ApiError;
 use crate::json::Json;
-use crate::params::{Expected, Names};
+use crate::params::Names;
+use crate::preconditions::{Preconditions, revision};
+use crate::{ApiError, ApiState};
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Services {
@@ -42,30 +44,39 @@ pub(crate) async fn one(
 pub(crate) async fn put(
     State(state): Shared,
     Names(name): Names,
-    Expected(revision): Expected,
+    conditions: Preconditions,
     Unparsed(body, _): Unparsed<ServiceSpec>,
 ) -> Result<Document<ServiceView>, ApiError> {
-    let view = state.steering.put_service(&name, body, revision).await?;
-    Ok(view.into())
+    let change = |revision| state.steering.put_service(&name, body.clone(), revision);
+    let current = || current(&state, &name);
+    Ok(conditions.apply(current, change).await?.into())
 }
 
 /// `PATCH /api/v1/dns/services/{name}`: a JSON merge patch.
 pub(crate) async fn patch(
     State(state): Shared,
     Names(name): Names,
-    Expected(revision): Expected,
+    conditions: Preconditions,
     Unparsed(patch, _): Unparsed<Patch<ServiceSpec>>,
 ) -> Result<Document<ServiceView>, ApiError> {
-    let view = state.steering.patch_service(&name, patch, revision).await?;
-    Ok(view.into())
+    let change = |revision| state.steering.patch_service(&name, patch.clone(), revision);
+    let current = || current(&state, &name);
+    Ok(conditions.apply(current, change).await?.into())
 }
 
 /// `DELETE /api/v1/dns/services/{name}`
 pub(crate) async fn delete(
     State(state): Shared,
     Names(name): Names,
-    Expected(revision): Expected,
+    conditions: Preconditions,
 ) -> Result<NoContent, ApiError> {
-    state.steering.delete_service(&name, revision).await?;
+    let change = |revision| state.steering.delete_service(&name, revision);
+    let current = || current(&state, &name);
+    conditions.apply(current, change).await?;
     Ok(NoContent)
+}
+
+/// The revision of a service; none if it does not exist.
+async fn current(state: &ApiState, name: &str) -> Result<Option<Revision>, ApiError> {
+    revision(state.steering.service(name), |view| view.revision).await
 }

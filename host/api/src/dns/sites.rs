@@ -2,15 +2,17 @@
 
 use axum::extract::State;
 use axum::response::NoContent;
+use portolan_consensus::Revision;
 use portolan_steering::{SiteOrder, SiteSpec, SiteView};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::bodies::{Patch, Unparsed};
 use super::{Document, Force, Shared};
-use crate::ApiError;
 use crate::json::Json;
-use crate::params::{Expected, Names, Params};
+use crate::params::{Names, Params};
+use crate::preconditions::{Preconditions, revision};
+use crate::{ApiError, ApiState};
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Sites {
@@ -42,22 +44,24 @@ pub(crate) async fn one(
 pub(crate) async fn put(
     State(state): Shared,
     Names(code): Names,
-    Expected(revision): Expected,
+    conditions: Preconditions,
     Unparsed(body, _): Unparsed<SiteSpec>,
 ) -> Result<Document<SiteView>, ApiError> {
-    let view = state.steering.put_site(&code, body, revision).await?;
-    Ok(view.into())
+    let change = |revision| state.steering.put_site(&code, body.clone(), revision);
+    let current = || current(&state, &code);
+    Ok(conditions.apply(current, change).await?.into())
 }
 
 /// `PATCH /api/v1/dns/sites/{code}`: a JSON merge patch.
 pub(crate) async fn patch(
     State(state): Shared,
     Names(code): Names,
-    Expected(revision): Expected,
+    conditions: Preconditions,
     Unparsed(patch, _): Unparsed<Patch<SiteSpec>>,
 ) -> Result<Document<SiteView>, ApiError> {
-    let view = state.steering.patch_site(&code, patch, revision).await?;
-    Ok(view.into())
+    let change = |revision| state.steering.patch_site(&code, patch.clone(), revision);
+    let current = || current(&state, &code);
+    Ok(conditions.apply(current, change).await?.into())
 }
 
 /// `DELETE /api/v1/dns/sites/{code}`
@@ -65,9 +69,11 @@ pub(crate) async fn delete(
     State(state): Shared,
     Names(code): Names,
     Params(Force { force }): Params<Force>,
-    Expected(revision): Expected,
+    conditions: Preconditions,
 ) -> Result<NoContent, ApiError> {
-    state.steering.delete_site(&code, revision, force).await?;
+    let change = |revision| state.steering.delete_site(&code, revision, force);
+    let current = || current(&state, &code);
+    conditions.apply(current, change).await?;
     Ok(NoContent)
 }
 
@@ -112,4 +118,9 @@ pub(crate) async fn force(
     let up = matches!(to, Way::Up);
     let order = SiteOrder::Force { up };
     Ok(state.steering.order_site(&code, order).await?.into())
+}
+
+/// The revision of a site; none if it does not exist.
+async fn current(state: &ApiState, name: &str) -> Result<Option<Revision>, ApiError> {
+    revision(state.steering.site(name), |view| view.revision).await
 }

@@ -3,15 +3,18 @@
 use axum::extract::State;
 use axum::response::NoContent;
 use portolan_alerts::{WebhookSpec, WebhookView};
+use portolan_consensus::Revision;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::bodies::Unparsed;
 use super::{Document, Shared};
-use crate::ApiError;
+use crate::identity::Client;
 use crate::json::Json;
-use crate::params::{Expected, Names};
+use crate::params::Names;
+use crate::preconditions::{Preconditions, revision};
 use crate::trouble::Kind;
+use crate::{ApiError, ApiState};
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Webhooks {
@@ -36,24 +39,36 @@ pub(crate) async fn one(
 /// `PUT /api/v1/dns/webhooks/{name}`
 pub(crate) async fn put(
     State(state): Shared,
+    client: Client,
     Names(name): Names,
-    Expected(revision): Expected,
+    conditions: Preconditions,
     Unparsed(body, _): Unparsed<WebhookSpec>,
 ) -> Result<Document<WebhookView>, ApiError> {
-    let put = state
-        .steering
-        .put_webhook(&name, body, revision, Kind::NAMES);
-    let (view, revision) = put.await?;
+    let before = state.steering.webhook(&name).await.ok();
+    let change = |revision| {
+        state
+            .steering
+            .put_webhook(&name, body.clone(), revision, Kind::NAMES)
+    };
+    let current = || current(&state, &name);
+    let (view, revision) = conditions.apply(current, change).await?;
+    // The stored document is sealed as a whole.
+    client.changed(&format!("webhook/{name}"), before.map(|it| it.0), &view);
     Ok(Document(view, revision))
 }
 
 /// `DELETE /api/v1/dns/webhooks/{name}`
 pub(crate) async fn delete(
     State(state): Shared,
+    client: Client,
     Names(name): Names,
-    Expected(revision): Expected,
+    conditions: Preconditions,
 ) -> Result<NoContent, ApiError> {
-    state.steering.delete_webhook(&name, revision).await?;
+    let before = state.steering.webhook(&name).await.ok();
+    let change = |revision| state.steering.delete_webhook(&name, revision);
+    let current = || current(&state, &name);
+    conditions.apply(current, change).await?;
+    client.changed(&format!("webhook/{name}"), before.map(|it| it.0), ());
     Ok(NoContent)
 }
 
@@ -62,4 +77,9 @@ pub(crate) async fn delete(
 pub(crate) async fn test(State(state): Shared, Names(name): Names) -> Result<NoContent, ApiError> {
     state.steering.test_webhook(&name).await?;
     Ok(NoContent)
+}
+
+/// The revision of a webhook; none if it does not exist.
+async fn current(state: &ApiState, name: &str) -> Result<Option<Revision>, ApiError> {
+    revision(state.steering.webhook(name), |(_, revision)| revision).await
 }

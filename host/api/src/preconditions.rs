@@ -1,0 +1,236 @@
+//! `If-Match` and `If-None-Match` (RFC 9110, 13.1). The `ETag` of a document is its revision, in quotes.
+
+use std::time::{Duration, Instant};
+
+use axum::extract::FromRequestParts;
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, Method, StatusCode, header};
+use portolan_consensus::Revision;
+
+use crate::ApiError;
+use crate::openapi::{Argument, Operation};
+
+/// How long a change is tried again because others change the document between the check and the write.
+const CONTENDS_FOR: Duration = Duration::from_secs(5);
+/// What both headers look like.
+const PATTERN: &str = r#"^(\*|(W/)?"[!#-~]*"(, ?(W/)?"[!#-~]*")*)$"#;
+
+/// The conditions of a request.
+pub(crate) struct Preconditions {
+    if_match: Option<Tags>,
+    if_none_match: Option<Tags>,
+    /// Whether the request ends in 404 if there is no such document. Its conditions do not count then (13.2.1).
+    needs_document: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Tags {
+    /// `*`
+    Any,
+    /// Tags that are no revisions match nothing, and are left out.
+    Of(Vec<Revision>),
+}
+
+impl Tags {
+    /// The revision 0 stands for a document that does not exist.
+    fn matches(&self, current: Option<Revision>) -> bool {
+        match self {
+            Self::Any => current.is_some(),
+            Self::Of(revisions) => revisions.contains(&current.unwrap_or_default()),
+        }
+    }
+
+    /// Reads all lines of a header.
+    fn of(headers: &HeaderMap, name: HeaderName) -> Result<Option<Self>, ApiError> {
+        let lines = headers.get_all(&name).iter();
+        let lines: Vec<_> = lines
+            .map(|line| String::from_utf8_lossy(line.as_bytes()))
+            .collect();
+        if lines.is_empty() {
+            return Ok(None);
+        }
+        let tags = Self::parse(&lines.join(","), name == header::IF_NONE_MATCH);
+        tags.map(Some).ok_or_else(|| {
+            let text = "expected *, or ETags of earlier answers: \"12\"";
+            ApiError::new(StatusCode::BAD_REQUEST, "bad_request", text).at(name.as_str())
+        })
+    }
+
+    /// `If-Match` compares strongly: a weak tag matches nothing there.
+    fn parse(text: &str, takes_weak: bool) -> Option<Self> {
+        const SEPARATORS: [char; 3] = [',', ' ', '\t'];
+        if text.trim() == "*" {
+            return Some(Self::Any);
+        }
+        let mut revisions = Vec::new();
+        let mut rest = text.trim_start_matches(SEPARATORS);
+        loop {
+            let weak = rest.strip_prefix("W/");
+            let (tag, after) = weak.unwrap_or(rest).strip_prefix('"')?.split_once('"')?;
+            let revision = tag.parse().ok().map(Revision);
+            let counts = |it: &Revision| it.to_string() == tag && (takes_weak || weak.is_none());
+            revisions.extend(revision.filter(counts));
+            if after.is_empty() {
+                return Some(Self::Of(revisions));
+            }
+            rest = after.trim_start().strip_prefix(',')?;
+            rest = rest.trim_start_matches(SEPARATORS);
+            if rest.is_empty() {
+                return Some(Self::Of(revisions));
+            }
+        }
+    }
+}
+
+impl Preconditions {
+    /// The request also succeeds if there is no such document.
+    pub(crate) fn even_if_absent(mut self) -> Self {
+        self.needs_document = false;
+        self
+    }
+
+    /// Whether the client of a `GET` has this version already.
+    pub(crate) fn is_cached(&self, current: Revision) -> Result<bool, ApiError> {
+        let current = Some(current);
+        if self
+            .if_match
+            .as_ref()
+            .is_some_and(|it| !it.matches(current))
+        {
+            return Err(failed(current));
+        }
+        Ok(self
+            .if_none_match
+            .as_ref()
+            .is_some_and(|it| it.matches(current)))
+    }
+
+    /// Makes a change if the conditions hold. `current` reads the document's revision. `change` gets the revision that
+    /// the document must have, and fails with 412 if it has another.
+    pub(crate) async fn apply<T, E, R, C>(
+        &self,
+        current: impl Fn() -> R,
+        change: impl Fn(Option<Revision>) -> C,
+    ) -> Result<T, ApiError>
+    where
+        E: Into<ApiError>,
+        R: Future<Output = Result<Option<Revision>, ApiError>>,
+        C: Future<Output = Result<T, E>>,
+    {
+        let exactly = match (&self.if_match, &self.if_none_match) {
+            (None, None) => Some(None),
+            (None, Some(Tags::Any)) => Some(Some(Revision::ZERO)),
+            (Some(Tags::Of(revisions)), None) if revisions.len() == 1 => Some(Some(revisions[0])),
+            _ => None,
+        };
+        let began = Instant::now();
+        loop {
+            let expected = match exactly {
+                Some(expected) => expected,
+                None => Some(self.check(current().await?)?),
+            };
+            match change(expected).await.map_err(Into::into) {
+                Err(ApiError {
+                    status: StatusCode::PRECONDITION_FAILED,
+                    ..
+                }) if exactly.is_none() => {}
+                settled => return settled,
+            }
+            if began.elapsed() > CONTENDS_FOR {
+                let text = "others keep changing it; nothing was changed: try again";
+                return Err(ApiError::new(
+                    StatusCode::CONFLICT,
+                    "changed_meanwhile",
+                    text,
+                ));
+            }
+        }
+    }
+
+    /// The revision for which the conditions were found to hold.
+    fn check(&self, current: Option<Revision>) -> Result<Revision, ApiError> {
+        let holds = self.if_match.as_ref().is_none_or(|it| it.matches(current))
+            && self
+                .if_none_match
+                .as_ref()
+                .is_none_or(|it| !it.matches(current));
+        match holds || current.is_none() && self.needs_document {
+            true => Ok(current.unwrap_or_default()),
+            false => Err(failed(current)),
+        }
+    }
+}
+
+fn failed(current: Option<Revision>) -> ApiError {
+    let found = match current {
+        Some(revision) => format!("it exists, with revision {revision}"),
+        None => "it does not exist".to_owned(),
+    };
+    let text = format!("If-Match or If-None-Match does not hold: {found}; nothing was changed");
+    ApiError::new(StatusCode::PRECONDITION_FAILED, "changed_meanwhile", text)
+}
+
+/// The revision of a document that was read; none if there is no such document.
+pub(crate) async fn revision<T, E: Into<ApiError>>(
+    read: impl Future<Output = Result<T, E>>,
+    of: fn(T) -> Revision,
+) -> Result<Option<Revision>, ApiError> {
+    match read.await.map_err(Into::<ApiError>::into) {
+        Ok(document) => Ok(Some(of(document))),
+        Err(error) if error.status == StatusCode::NOT_FOUND => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Preconditions {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, ApiError> {
+        Ok(Self {
+            if_match: Tags::of(&parts.headers, header::IF_MATCH)?,
+            if_none_match: Tags::of(&parts.headers, header::IF_NONE_MATCH)?,
+            needs_document: parts.method != Method::PUT,
+        })
+    }
+}
+
+impl Argument for Preconditions {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.fails(&[409, 412]);
+        let text = "Only if it has one of these `ETag`s; with `*`, if it exists.";
+        operation.header("If-Match", PATTERN, text);
+        let text = "Only if it has none of these `ETag`s; with `*`, if it does not exist.";
+        operation.header("If-None-Match", PATTERN, text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_is_a_star_or_a_list_of_tags() {
+        let of =
+            |revisions: &[u64]| Some(Tags::Of(revisions.iter().map(|it| Revision(*it)).collect()));
+        assert_eq!(Tags::parse("*", false), Some(Tags::Any));
+        let list = r#""1" , W/"2",,"a,b", "+3", "4","#;
+        assert_eq!(Tags::parse(list, false), of(&[1, 4]));
+        assert_eq!(Tags::parse(list, true), of(&[1, 2, 4]));
+        for wrong in ["", "12", "\"12", r#""1" "2""#, r#"*, "1""#, r#"w/"1""#] {
+            assert_eq!(Tags::parse(wrong, true), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn no_short_text_matches_a_revision_that_it_does_not_quote() {
+        const LETTERS: [char; 8] = ['"', '1', ',', ' ', '*', 'W', '/', 'é'];
+        for number in 0..LETTERS.len().pow(6) {
+            let letter = |place| LETTERS[number / LETTERS.len().pow(place) % LETTERS.len()];
+            let text: String = (0..6).map(letter).collect();
+            if let Some(Tags::Of(revisions)) = Tags::parse(&text, true) {
+                let is_quoted = |it: &Revision| text.contains(&format!("\"{it}\""));
+                assert!(revisions.iter().all(is_quoted), "{text}");
+            }
+        }
+    }
+}
