@@ -2,6 +2,7 @@
 //! their secrets are (nowhere).
 
 mod audit;
+mod connections;
 mod revocation;
 
 use std::fs;

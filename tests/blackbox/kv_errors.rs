@@ -1,5 +1,7 @@
 //! Which requests the KV contract's routes refuse, and the errors.
 
+mod http;
+
 use portolan_tests::{Client, Cluster, Reply};
 use serde_json::{Value, json};
 

@@ -10,11 +10,14 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
+use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
-use portolan_consensus::{PEER_PROTOCOL, TLS_REQUIRED};
+use portolan_consensus::{Member, PEER_PROTOCOL, TLS_REQUIRED};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use crate::connection::Connection;
 use crate::openapi::Operation;
+use crate::serve::Slot;
 use crate::{ApiError, ApiState};
 
 /// Answers 101 and hands the connection to the member, which serves it until either side ends it.
@@ -53,15 +56,29 @@ pub(crate) async fn upgrade(State(state): State<Arc<ApiState>>, mut request: Req
         );
     }
     let upgrade = hyper::upgrade::on(&mut request);
+    let slot = request.extensions_mut().remove::<Arc<Slot>>();
     tokio::spawn(async move {
         match upgrade.await {
-            Ok(connection) => state.member.serve_peer(TokioIo::new(connection)).await,
+            Ok(connection) => serve(&state.member, connection, slot).await,
             Err(error) => tracing::debug!(%error, "a peer's connection ended before its upgrade"),
         }
     });
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     switching_to_peer(response)
+}
+
+/// A connection counts as idle until its caller has said something. From then on it keeps its slot.
+async fn serve(member: &Member, connection: Upgraded, slot: Option<Arc<Slot>>) {
+    let Some(slot) = slot else { return };
+    let mut connection = BufReader::new(TokioIo::new(connection));
+    tokio::select! {
+        _ = connection.fill_buf() => {}
+        () = slot.evicted() => return,
+    }
+    if let Some(_busy) = slot.for_member() {
+        member.serve_peer(connection).await;
+    }
 }
 
 fn switching_to_peer(mut response: Response) -> Response {

@@ -4,8 +4,11 @@
 //! The first byte of a connection tells TLS from HTTP. Plain HTTP is only served where nobody else can listen.
 
 mod certificates;
+mod exchange;
 mod gate;
 mod handshake;
+mod overlong;
+mod slots;
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -29,6 +32,9 @@ use tokio_util::sync::CancellationToken;
 pub use self::certificates::Certificates;
 pub use self::gate::StartupGate;
 use self::handshake::{Caller, Failed, Waiting, common_name, is_http2, shake};
+use self::overlong::Lent;
+pub(crate) use self::slots::Slot;
+use self::slots::Slots;
 use crate::ApiError;
 use crate::connection::Connection;
 
@@ -82,30 +88,41 @@ impl Security {
 
 /// Serves until `shutdown` ends, then stops accepting, closes idle connections, and gives running requests up
 /// to ten seconds. It does not wait for connections of other members: whoever took them over closes them.
+///
+/// `connections` returns how many connections it may have. Beyond that, idle ones make room for new ones.
 pub async fn serve(
     listener: TcpListener,
     gate: StartupGate,
     security: Security,
+    connections: fn() -> usize,
     shutdown: impl Future<Output = ()>,
 ) {
     let mut shutdown = pin!(shutdown);
     let stop = CancellationToken::new();
+    let slots = Slots::new(connections);
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
+                    let Some(slot) = slots.admit().await else {
+                        continue;
+                    };
                     let server = Server {
+                        slot,
                         gate: gate.clone(),
                         security: security.clone(),
                         // Its own, because every poll takes the token's lock.
                         stop: stop.child_token(),
                     };
-                    connections.spawn(server.connection(stream));
+                    connections.spawn(server.until_evicted(stream));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "could not accept a connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    // Others have taken the descriptors; the caller may be a member.
+                    if slots.evict().await.is_none() {
+                        tokio::time::sleep(ACCEPT_PAUSE).await;
+                    }
                 }
             },
             Some(_) = connections.join_next() => {}
@@ -126,13 +143,22 @@ pub async fn serve(
 
 /// What one connection needs.
 struct Server {
+    slot: Arc<Slot>,
     gate: StartupGate,
     security: Security,
     stop: CancellationToken,
 }
 
 impl Server {
-    async fn connection(self, stream: TcpStream) {
+    async fn until_evicted(self, stream: TcpStream) {
+        tokio::select! {
+            biased;
+            () = self.connection(stream) => {}
+            () = self.slot.evicted() => {}
+        }
+    }
+
+    async fn connection(&self, stream: TcpStream) {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "could not set TCP_NODELAY");
         }
@@ -220,9 +246,12 @@ impl Server {
             // Not a part of this task, for which the shutdown waits. While the daemon starts, the other member
             // has to call again.
             Caller::Member(stream) => {
-                if let Some(member) = self.gate.member().cloned() {
+                if let Some(member) = self.gate.member().cloned()
+                    && let Some(busy) = self.slot.for_member()
+                {
                     tokio::spawn(async move {
                         member.serve_certified_peer(stream, reached.remote).await;
+                        drop(busy);
                     });
                 }
             }
@@ -236,27 +265,30 @@ impl Server {
         reached: Connection,
         is_http2: bool,
     ) {
-        let gate = self.gate.clone();
+        let (gate, slot) = (self.gate.clone(), Arc::clone(&self.slot));
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(reached.clone());
-            gate.clone().pass(request)
+            gate.clone().pass(request, Arc::clone(&slot))
         });
-        let io = TokioIo::new(io);
         if is_http2 {
             let connection = http2::Builder::new(TokioExecutor::new())
                 .timer(TokioTimer::new())
                 .keep_alive_interval(HEAD_TIME)
                 .max_concurrent_streams(HTTP2_STREAMS)
                 .max_header_list_size(HTTP2_HEAD)
-                .serve_connection(io, service);
+                .serve_connection(TokioIo::new(io), service);
             self.finish(connection, |it| it.graceful_shutdown()).await;
         } else {
+            let (io, mut returned) = Lent::new(io, &self.slot);
             let connection = http1::Builder::new()
                 .timer(TokioTimer::new())
                 .header_read_timeout(HEAD_TIME)
-                .serve_connection(io, service)
+                .serve_connection(TokioIo::new(io), service)
                 .with_upgrades();
             self.finish(connection, |it| it.graceful_shutdown()).await;
+            if let Ok(io) = returned.try_recv() {
+                overlong::refuse(io).await;
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! The daemon: the order in which its parts start, and its shutdown.
 
+mod descriptors;
 mod error;
 
 use std::io::{Write as _, stderr};
@@ -112,6 +113,7 @@ impl Daemon {
             listener,
             door.clone(),
             Security::new(is_open, Arc::clone(&certificates), handshakes),
+            descriptors::http_connections,
             stop.clone().cancelled_owned(),
         );
         parts.spawn_on(serving, &store);
@@ -249,6 +251,7 @@ async fn start(
         steering: Arc::clone(&steering),
         shards: Arc::clone(&shards),
     }));
+    config.dns.tcp_connections = descriptors::dns_connections().min(config.dns.tcp_connections);
     let nameserver = Nameserver::start(member.clone(), config.dns, &registry).await?;
     let state = ApiState {
         kv: Kv::new(member.clone(), &registry)?,

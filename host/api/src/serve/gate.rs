@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 
 use axum::Router;
+use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use http::{Request, StatusCode};
 use hyper::body::Incoming;
@@ -12,6 +13,8 @@ use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
 use tower::{Service as _, ServiceExt as _};
 
+use super::exchange::Exchange;
+use super::slots::Slot;
 use crate::form::Form;
 use crate::middleware::panicked;
 use crate::upload::Upload;
@@ -51,8 +54,23 @@ impl StartupGate {
         self.0.member.get()
     }
 
-    pub(super) async fn pass(self, request: Request<Incoming>) -> Result<Response, Infallible> {
-        let (request, _answered) = Upload::of(request);
+    /// Answers a request, and keeps its connection busy meanwhile.
+    pub(super) async fn pass(
+        self,
+        request: Request<Incoming>,
+        slot: Arc<Slot>,
+    ) -> Result<Response, Infallible> {
+        let (mut request, _answered) = Upload::of(request);
+        let form = Form::of(request.uri().path());
+        let answer = async {
+            let exchange = Exchange::begin(slot, &mut request)?;
+            let Ok(response) = self.route(request).await;
+            exchange.end(response)
+        };
+        Ok(answer.await.unwrap_or_else(|error| form.tell(error)))
+    }
+
+    async fn route(self, request: Request<Body>) -> Result<Response, Infallible> {
         match self.0.router.get() {
             Some((router, _)) if is_quick(request.uri().path()) => {
                 router.clone().call(request).await

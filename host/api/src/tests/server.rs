@@ -38,6 +38,7 @@ impl Server {
             listener,
             gate.clone(),
             Security::new(is_open, Arc::new(certificates), 256),
+            || 1_024,
             stop.clone().cancelled_owned(),
         ));
         Self {

@@ -1,0 +1,124 @@
+//! One request and its answer, as far as they keep their connection busy.
+
+use std::pin::Pin;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll};
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use bytes::Bytes;
+use http::StatusCode;
+use hyper::body::{Body as HttpBody, Frame, SizeHint};
+use parking_lot::Mutex;
+use portolan_consensus::PEER_PATH;
+
+use super::slots::{Busy, Slot};
+use crate::ApiError;
+
+/// A request that has its connection. That is busy while the member works, and idle while it waits for the client's
+/// body.
+pub(super) struct Exchange(Arc<Mutex<Option<Busy>>>);
+
+impl Exchange {
+    /// Fails if the request may not keep a connection busy.
+    pub(super) fn begin(slot: Arc<Slot>, request: &mut Request) -> Result<Self, ApiError> {
+        let busy = match request.uri().path() {
+            PEER_PATH => {
+                request.extensions_mut().insert(Arc::clone(&slot));
+                slot.for_member()
+            }
+            "/healthz" | "/readyz" => slot.for_member(),
+            _ => slot.for_client(),
+        };
+        let busy = Arc::new(Mutex::new(Some(busy.ok_or_else(crowded)?)));
+        if !request.body().is_end_stream() {
+            *request.body_mut() = Body::new(Arriving {
+                body: std::mem::take(request.body_mut()),
+                busy: Arc::downgrade(&busy),
+                slot,
+            });
+        }
+        Ok(Self(busy))
+    }
+
+    /// A response that is made while it is sent keeps the connection to its end. Only reads have such a response, so
+    /// it can still be refused.
+    pub(super) fn end(self, response: Response) -> Result<Response, ApiError> {
+        let is_complete = response.body().size_hint().exact().is_some();
+        match self.0.lock().take().filter(|_| !is_complete) {
+            None => Ok(response),
+            Some(busy) if !busy.may_stream() => Err(crowded()),
+            Some(busy) => Ok(response.map(|body| Body::new(Sending { body, _busy: busy }))),
+        }
+    }
+}
+
+fn crowded() -> ApiError {
+    ApiError::new(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "too_many_connections",
+        "running requests take all connections that this member's limit of open files allows: try again or at \
+         another member, or raise the limit (LimitNOFILE)",
+    )
+}
+
+struct Arriving {
+    body: Body,
+    busy: Weak<Mutex<Option<Busy>>>,
+    slot: Arc<Slot>,
+}
+
+impl HttpBody for Arriving {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let polled = Pin::new(&mut self.body).poll_frame(cx);
+        if let Some(busy) = self.busy.upgrade() {
+            let mut busy = busy.lock();
+            if polled.is_pending() {
+                *busy = None;
+            } else if busy.is_none() {
+                *busy = self.slot.for_member();
+            }
+        }
+        polled
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+struct Sending {
+    body: Body,
+    _busy: Busy,
+}
+
+impl HttpBody for Sending {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        Pin::new(&mut self.body).poll_frame(cx)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
