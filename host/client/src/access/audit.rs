@@ -33,14 +33,16 @@ impl Told for AuditEntry {
         self.id != last.id
     }
 
-    /// `time who method path status code (note) from address`.
+    /// `time who method path?query status code (note) from address: changes`.
     fn line(&self) -> String {
+        let query = self.query.as_ref().map(|query| format!("?{query}"));
         let mut line = format!(
-            "{} {:<12} {:<6} {} {}",
+            "{} {:<12} {:<6} {}{} {}",
             time(self.at_ms),
             self.who,
             self.method,
             self.path,
+            query.unwrap_or_default(),
             self.status
         );
         if let Some(code) = &self.code {
@@ -51,6 +53,9 @@ impl Told for AuditEntry {
         }
         if let Some(address) = &self.address {
             line.push_str(&format!(" from {address}"));
+        }
+        if let Some(summary) = self.summary() {
+            line.push_str(&format!(": {summary}"));
         }
         line
     }
