@@ -3,6 +3,7 @@
 
 mod dns;
 mod dns_import;
+mod escapes;
 mod keys;
 mod plans;
 mod ran;

@@ -17,6 +17,7 @@ use serde::Serialize;
 use crate::api::{Answer, Request};
 use crate::connection::Session;
 use crate::error::ClientError;
+use crate::terminal::one_line;
 
 /// Where the API of tokens and roles begins.
 const ACCESS: &str = "/api/v1/access";
@@ -46,6 +47,7 @@ async fn send(
 
 /// Rules as `--allow` takes them.
 fn rules_text(rules: &[Rule], separator: &str) -> String {
-    let texts: Vec<String> = rules.iter().flat_map(Rule::texts).collect();
+    let texts = rules.iter().flat_map(Rule::texts);
+    let texts: Vec<String> = texts.map(|text| one_line(&text)).collect();
     texts.join(separator)
 }

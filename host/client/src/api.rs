@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use crate::authority::{distrust, is_untrusted};
 use crate::error::ClientError;
 use crate::login::Login;
+use crate::terminal::{for_display, one_line};
 
 /// The longest wait for a server that does not answer at all. A server that is busy with a long request still
 /// answers [`LIVENESS_PATH`].
@@ -334,6 +335,14 @@ impl Answer {
         T::deserialize(&self.data).map_err(|error| unreadable_answer(&error))
     }
 
+    /// The same data for people to read: see [`for_display`]. It is not to be sent back.
+    pub(crate) fn displayed(&self) -> Self {
+        Self {
+            data: for_display(&self.data),
+            ..Self::default()
+        }
+    }
+
     /// The document's `ETag`, if it has one.
     pub(crate) fn tag(&self) -> Option<&str> {
         self.tag.as_deref()
@@ -390,10 +399,10 @@ fn error_message(body: &str) -> Option<String> {
         at: Option<String>,
     }
     let Body { error } = serde_json::from_str(body).ok()?;
-    Some(match error.at {
+    Some(one_line(&match error.at {
         Some(at) => format!("{} (at {at})", error.message),
         None => error.message,
-    })
+    }))
 }
 
 fn unreadable_answer(error: &serde_json::Error) -> ClientError {

@@ -1,6 +1,6 @@
 //! `portolan backup`: everything in the store, in a file that is checked while it is written.
 
-use std::io::{Write, stdout};
+use std::io::{IsTerminal as _, stdout};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use crate::connection::Session;
 use crate::error::ClientError;
 use crate::run::Run;
 use crate::table::time;
+use crate::terminal::print_data;
 
 const SNAPSHOT: &str = "/api/v1/snapshot";
 /// A download without a byte for this long counts as broken.
@@ -39,8 +40,13 @@ impl Run for Backup {
             return show(session, &file, &summary);
         }
         let file = self.file.unwrap_or_else(|| PathBuf::from("-"));
+        let is_piped = file == Path::new("-");
+        if is_piped && stdout().is_terminal() {
+            let reason = "a backup is not text: name a file, or redirect stdout";
+            return Err(ClientError::Usage(reason.to_owned()));
+        }
         let download = session.api.download(SNAPSHOT).await?;
-        if file == Path::new("-") {
+        if is_piped {
             let summary = to_stdout(session, download).await?;
             session.note(&sentence("the backup", &summary));
             return Ok(());
@@ -69,9 +75,8 @@ async fn to_stdout(session: &Session, mut download: Response) -> Result<Summary,
         |error: BackupError| ClientError::Failed(format!("the backup cannot be used: {error}"));
     while let Some(bytes) = next(session, &mut download).await? {
         reader.push(&bytes, |_, _, _| ()).map_err(damaged)?;
-        stdout().write_all(&bytes)?;
+        print_data(&bytes)?;
     }
-    stdout().flush()?;
     reader.finish().map_err(damaged)
 }
 

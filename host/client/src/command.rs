@@ -216,8 +216,7 @@ fn run(connection: Connection, command: impl Run) -> Result<(), ClientError> {
 /// Runs a command that needs no server.
 #[cfg(feature = "oci")]
 fn print(command: impl Future<Output = Result<String, ClientError>>) -> Result<(), ClientError> {
-    use std::io::Write as _;
-    block_on(async { writeln!(io::stdout(), "{}", command.await?).map_err(ClientError::Output) })
+    block_on(async { Ok(crate::terminal::print(command.await?)?) })
 }
 
 fn block_on(command: impl Future<Output = Result<(), ClientError>>) -> Result<(), ClientError> {

@@ -1,7 +1,6 @@
 //! The server to ask, and how to print its answers.
 
 use std::ffi::OsString;
-use std::io::{self, Write, stderr, stdout};
 use std::net::IpAddr;
 
 use clap::Args;
@@ -12,6 +11,7 @@ use serde_json::Value;
 use crate::api::{Answer, Api};
 use crate::error::ClientError;
 use crate::login::{CA_VARIABLE, Login, TOKEN_FILE_VARIABLE};
+use crate::terminal::{self, Inert, one_line};
 
 /// The variable that names the server.
 pub const SERVER_VARIABLE: &str = "PORTOLAN_SERVER";
@@ -94,11 +94,21 @@ impl Session {
         self.width
     }
 
-    /// Prints an answer: as JSON if that was asked for, otherwise as the text that `text` returns.
+    /// Prints an answer: as JSON if that was asked for, otherwise as the text that `text` makes of
+    /// [`Answer::displayed`].
     pub(crate) fn show(
         &self,
         answer: &Answer,
-        text: impl FnOnce() -> Result<String, ClientError>,
+        text: impl FnOnce(&Answer) -> Result<String, ClientError>,
+    ) -> Result<(), ClientError> {
+        self.show_styled(answer, |answer| Ok(text(answer)?.trim_end().into()))
+    }
+
+    /// The same, for text with colours.
+    pub(crate) fn show_styled(
+        &self,
+        answer: &Answer,
+        text: impl FnOnce(&Answer) -> Result<Inert, ClientError>,
     ) -> Result<(), ClientError> {
         for warning in answer.warnings() {
             self.note(&format!("warning: {warning}"));
@@ -106,9 +116,9 @@ impl Session {
         if self.json {
             return self.show_json(&answer.json());
         }
-        match text()?.trim_end() {
-            "" => self.note("nothing to show"),
-            text => self.line(text)?,
+        match text(&answer.displayed())? {
+            text if text.is_empty() => self.note("nothing to show"),
+            text => terminal::print(text)?,
         }
         Ok(())
     }
@@ -119,7 +129,7 @@ impl Session {
         answer: &Answer,
         sentence: impl Into<String>,
     ) -> Result<(), ClientError> {
-        self.show(answer, || Ok(sentence.into()))
+        self.show(answer, |_| Ok(sentence.into()))
     }
 
     pub(crate) fn show_json(&self, value: &Value) -> Result<(), ClientError> {
@@ -128,12 +138,12 @@ impl Session {
 
     /// One line, or several, on stdout.
     pub(crate) fn line(&self, text: &str) -> Result<(), ClientError> {
-        Ok(writeln!(stdout(), "{text}")?)
+        Ok(terminal::print(text)?)
     }
 
     /// One line on stderr. An error is ignored.
     pub(crate) fn note(&self, text: &str) {
-        let _: io::Result<()> = writeln!(stderr(), "portolan: {text}");
+        terminal::print_error(&format!("portolan: {}", one_line(text)));
     }
 }
 

@@ -12,6 +12,7 @@ use crate::connection::Session;
 use crate::error::ClientError;
 use crate::sse::{Message, Messages};
 use crate::table::time;
+use crate::terminal::one_line;
 
 /// The pause before the next attempt to reconnect.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -75,7 +76,7 @@ pub(crate) async fn print_all<T: Told>(
     follow: Option<&str>,
 ) -> Result<(), ClientError> {
     let Some(path) = follow else {
-        return session.show(answer, || {
+        return session.show(answer, |answer| {
             let told: Vec<T> = answer.read(field)?;
             Ok(lines(&told))
         });
@@ -157,7 +158,7 @@ impl<'a, T: Told> Follower<'a, T> {
         }
         let line = match self.session.json() {
             true => event.to_string(),
-            false => seen.line(),
+            false => one_line(&seen.line()),
         };
         self.last = Some(seen);
         self.session.line(&line)

@@ -30,6 +30,6 @@ impl Run for Invite {
             ..Request::new(Method::POST, "/api/v1/members/invitations")
         };
         let answer = session.api.native(request).await?;
-        session.show(&answer, || answer.read("invitation"))
+        session.show(&answer, |answer| answer.read("invitation"))
     }
 }

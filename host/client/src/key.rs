@@ -72,7 +72,7 @@ impl Run for KeyState {
         if session.json() {
             return session.show_json(&answer.read_all::<Value>()?);
         }
-        session.line(&status_text(&answer.read_all()?))
+        session.line(&status_text(&answer.displayed().read_all()?))
     }
 }
 

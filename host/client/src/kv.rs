@@ -6,7 +6,7 @@ mod requests;
 mod transfer;
 mod watch;
 
-use std::io::{Read as _, Write as _, stdout};
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use clap::builder::NonEmptyStringValueParser;
@@ -22,6 +22,7 @@ use crate::connection::Session;
 use crate::error::ClientError;
 use crate::run::Run;
 use crate::table::count;
+use crate::terminal::print_data;
 
 /// The users' keys.
 #[derive(Debug, Subcommand)]
@@ -164,12 +165,7 @@ async fn get(session: &Session, key: String, stale: bool) -> Result<(), ClientEr
         item.revision = tag.and_then(|tag| tag.trim_matches('"').parse().ok());
         return session.show_json(&json!(item));
     }
-    stdout().write_all(&value)?;
-    // A pipe or a file gets exactly the value.
-    if session.width().is_some() && !value.ends_with(b"\n") {
-        session.line("")?;
-    }
-    Ok(stdout().flush()?)
+    Ok(print_data(&value)?)
 }
 
 async fn change(

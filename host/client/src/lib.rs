@@ -30,6 +30,7 @@ mod run;
 mod sse;
 mod status;
 mod table;
+pub mod terminal;
 mod tls;
 
 pub use clusters::PASSWORD_VARIABLE;

@@ -82,7 +82,7 @@ impl Run for MemberCommand {
         match self {
             Self::List => {
                 let answer = send(session, Method::GET, MEMBERS, None).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     let members: Vec<Member> = answer.read("members")?;
                     Ok(members_table(&members, session.width()))
                 })

@@ -19,6 +19,7 @@ use crate::dns::paths::segment;
 use crate::error::ClientError;
 use crate::run::Run;
 use crate::table::{json_text, or_empty, table, time};
+use crate::terminal::for_display;
 
 const PLUGINS: &str = "/api/v1/plugins";
 
@@ -152,7 +153,7 @@ struct Holder {
 impl Run for List {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let answer = send(session, Method::GET, PLUGINS).await?;
-        session.show(&answer, || {
+        session.show(&answer, |answer| {
             let plugins: Vec<Plugin> = answer.read("plugins")?;
             Ok(plugins_table(&plugins, session.width()))
         })
@@ -174,7 +175,7 @@ impl Run for Show {
         if session.json() {
             return session.show_json(&plugins);
         }
-        let plugins: Vec<Plugin> = serde_json::from_value(plugins)
+        let plugins: Vec<Plugin> = serde_json::from_value(for_display(&plugins))
             .map_err(|error| ClientError::Failed(format!("cannot read the answer: {error}")))?;
         let texts: Vec<String> = plugins.iter().map(plugin_text).collect();
         session.line(&texts.join("\n"))
@@ -257,7 +258,7 @@ async fn send(session: &Session, method: Method, path: &str) -> Result<Answer, C
 
 /// Says which version runs now, and which members get it later.
 fn accepted(session: &Session, answer: &Answer) -> Result<(), ClientError> {
-    session.show(answer, || Ok(accepted_text(&answer.read_all()?)))
+    session.show(answer, |answer| Ok(accepted_text(&answer.read_all()?)))
 }
 
 fn accepted_text(accepted: &Accepted) -> String {

@@ -71,7 +71,7 @@ impl Run for Status {
             .api
             .native(Request::new(Method::GET, STATUS))
             .await?;
-        let report: StatusReport = answer.read_all()?;
+        let report: StatusReport = answer.displayed().read_all()?;
         if session.json() {
             session.show_json(&answer.read_all::<Value>()?)?;
         } else {

@@ -31,7 +31,6 @@ struct Certificates {
     authorities: Vec<Authority>,
     members: Vec<Certificate>,
     waits_for: Vec<u64>,
-    ca: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -53,12 +52,10 @@ impl Run for TlsCommand {
         match self {
             Self::Show { pem } => {
                 let answer = session.api.native(Request::new(Method::GET, TLS)).await?;
-                session.show(&answer, || {
-                    let certificates: Certificates = answer.read_all()?;
-                    Ok(match pem {
-                        true => certificates.ca,
-                        false => text(&certificates, session.width()),
-                    })
+                session.show(&answer, |displayed| match pem {
+                    // With its line feeds.
+                    true => answer.read("ca"),
+                    false => Ok(text(&displayed.read_all()?, session.width())),
                 })
             }
             Self::Rotate => {
@@ -132,8 +129,7 @@ mod tests {
                 {"id": 1, "authority": "sha256:aa", "expires_ms": 0},
                 {"id": 2, "authority": null, "expires_ms": null}
             ],
-            "waits_for": [2],
-            "ca": ""
+            "waits_for": [2]
         }))
         .unwrap();
         let expected = "\

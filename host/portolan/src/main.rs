@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use std::io::{ErrorKind, Write as _, stderr, stdout};
+use std::io::{ErrorKind, Write as _, stdout};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -16,6 +16,7 @@ use portolan::{
     Cli, ConfigError, Daemon, DaemonError, Signals, config, panics, runtimes, telemetry,
 };
 use portolan_client::ClientError;
+use portolan_client::terminal::print_error;
 use portolan_trace::Export;
 use prometheus::Registry;
 
@@ -45,8 +46,7 @@ fn main() -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // Not `eprintln`, which panics if stderr cannot be written: the exit code must be right.
-            let _ = writeln!(stderr(), "portolan: {error:#}");
+            print_error(&format!("portolan: {error:#}"));
             exit_code(&error)
         }
     }
@@ -69,7 +69,7 @@ fn exit_code(error: &anyhow::Error) -> ExitCode {
 
 fn check(options: &Options) -> anyhow::Result<()> {
     for warning in options.load()?.warnings {
-        eprintln!("portolan: {warning}");
+        print_error(&format!("portolan: {warning}"));
     }
     print(b"the configuration is valid\n")
 }

@@ -2,13 +2,13 @@
 //! ahead of it. The commands for authors are in [`portolan_authoring`].
 
 use std::fs;
-use std::io::{Write as _, stdout};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use portolan_authoring::{AuthorCommand, Output};
+use portolan_client::terminal::print;
 use portolan_plugins::component_dir;
 use portolan_sandbox::{
     Compiler, Plugin, Sandbox, SandboxOptions, compile_for_parent, plugin_files,
@@ -86,7 +86,7 @@ impl PluginCommand {
                 };
                 telemetry::start(&log, None)?;
                 let _ = rustls::crypto::ring::default_provider().install_default();
-                Ok(writeln!(stdout(), "{}", command.run()?)?)
+                Ok(print(command.run()?)?)
             }
         }
     }
@@ -137,11 +137,7 @@ impl Compile {
                 "digest": plugin.as_ref().ok().map(Plugin::digest),
                 "error": plugin.as_ref().err().map(|error| format!("{error:#}")),
             });
-            writeln!(
-                stdout(),
-                "{}",
-                self.output.choose(line(file, &plugin), &json)
-            )?;
+            print(self.output.choose(line(file, &plugin), &json))?;
             compiled.extend(plugin);
         }
 

@@ -1,13 +1,14 @@
 //! `portolan plugin keygen`, `sign` and `verify`: signatures of plugins, in the format of minisign.
 
 use std::fs::{self, OpenOptions};
-use std::io::{Write as _, stdout};
+use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use portolan_authoring::Output;
+use portolan_client::terminal::print;
 use portolan_sandbox::{Package, PublicKey, SecretKey, inspect};
 use serde_json::json;
 use zeroize::Zeroizing;
@@ -66,7 +67,7 @@ impl Keygen {
         written.with_context(|| format!("cannot write {file}"))?;
         let public = SecretKey::parse(&text)?.public().to_string();
         let json = json!({"public_key": public});
-        writeln!(stdout(), "{}", self.output.choose(public, &json))?;
+        print(self.output.choose(public, &json))?;
         eprintln!(
             "This is the public key, for `plugins_keys` in the configuration of every member. The secret key is in \
              {file}, without a password: keep it where only you can read it."
@@ -92,7 +93,7 @@ impl Sign {
         written.with_context(|| format!("cannot write {}", path.display()))?;
         let path = path.display().to_string();
         let json = json!({"signature_file": path});
-        Ok(writeln!(stdout(), "{}", self.output.choose(path, &json))?)
+        Ok(print(self.output.choose(path, &json))?)
     }
 }
 
@@ -118,6 +119,6 @@ impl Verify {
         let signer = package.signer(&keys).with_context(|| file.to_string())?;
         let text = format!("{file}: signed with the key {signer}");
         let json = json!({"signed_by": signer.to_string()});
-        Ok(writeln!(stdout(), "{}", self.output.choose(text, &json))?)
+        Ok(print(self.output.choose(text, &json))?)
     }
 }

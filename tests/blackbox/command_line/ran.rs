@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Output, Stdio};
 
-use portolan_tests::Cluster;
+use portolan_tests::{Cluster, Setup};
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
@@ -46,6 +46,15 @@ impl From<Output> for Ran {
             stderr: String::from_utf8(output.stderr).unwrap(),
         }
     }
+}
+
+/// A group of one.
+pub(super) async fn alone() -> Cluster {
+    let setup = Setup {
+        members: Some(1),
+        ..Setup::default()
+    };
+    Cluster::start_with(setup).await
 }
 
 /// A command of the binary that the members run, which asks one of them.

@@ -65,7 +65,7 @@ impl Run for RoleCommand {
         match self {
             Self::List => {
                 let answer = get(session, &all).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     let roles: Vec<Listed> = answer.read("roles")?;
                     Ok(roles_table(&roles, session.width()))
                 })

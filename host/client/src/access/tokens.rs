@@ -93,7 +93,7 @@ impl Run for TokenCommand {
             }
             Self::List => {
                 let answer = get(session, &all).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     let tokens: Vec<Token> = answer.read("tokens")?;
                     Ok(tokens_table(&tokens, session.width()))
                 })

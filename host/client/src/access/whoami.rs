@@ -25,7 +25,7 @@ struct Me {
 impl Run for Whoami {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let answer = get(session, &format!("{ACCESS}/me")).await?;
-        session.show(&answer, || {
+        session.show(&answer, |answer| {
             let me: Me = answer.read_all()?;
             Ok(text(&me))
         })

@@ -99,7 +99,7 @@ impl Run for Automatic {
 }
 
 fn print(session: &Session, cluster: &ClusterName, answer: &Answer) -> Result<(), ClientError> {
-    session.show(answer, || {
+    session.show(answer, |answer| {
         Ok(automatic_text(cluster, &answer.read::<Value>("automatic")?))
     })
 }

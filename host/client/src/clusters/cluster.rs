@@ -165,7 +165,7 @@ impl Run for ClusterCommand {
         match self {
             Self::List { namespace } => {
                 let answer = session.api.get(&clusters_path(&namespace)).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     Ok(answer.read::<Vec<String>>("clusters")?.join("\n"))
                 })
             }
@@ -176,7 +176,7 @@ impl Run for ClusterCommand {
             } => {
                 let path = format!("{}?secrets={secrets}&status={status}", cluster.path());
                 let answer = session.api.get(&path).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     Ok(cluster_text(
                         &cluster,
                         &answer.read("cluster")?,

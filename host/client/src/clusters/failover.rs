@@ -42,7 +42,7 @@ impl Run for Failover {
         } = self;
         let path = format!("{}/failover", shard_path(&cluster, shard));
         let answer = session.api.post(&path, &options).await?;
-        session.show(&answer, || {
+        session.show(&answer, |answer| {
             let master: String = answer.read("new_master_id")?;
             Ok(format!(
                 "node {master} is the master of shard {shard} of {cluster}"

@@ -125,7 +125,7 @@ impl MigrationRef {
         let Self { cluster, id } = self;
         let path = format!("{}/migrations/{id}/{action}", cluster.path());
         let answer = session.api.post_empty(&path).await?;
-        session.show(&answer, || {
+        session.show(&answer, |answer| {
             let migration: Migration = answer.read("migration")?;
             Ok(format!("migration {id} is {}", migration.state.word()))
         })
@@ -140,7 +140,7 @@ async fn list(session: &Session, cluster: &ClusterName) -> Result<(), ClientErro
     }
     // A migration names its target by the shard's stable id; people know shards by their index.
     let shards = session.api.get(&shards_path(cluster)).await?;
-    session.show(&answer, || {
+    session.show(&answer, |answer| {
         let migrations: Vec<Migration> = answer.read("migrations")?;
         let shards: Vec<Shard> = shards.read("shards")?;
         Ok(migrations_table(&migrations, &shards, session.width()))

@@ -32,7 +32,7 @@ impl Run for NamespaceCommand {
         match self {
             Self::List => {
                 let answer = session.api.get(NAMESPACES).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     Ok(answer.read::<Vec<String>>("namespaces")?.join("\n"))
                 })
             }

@@ -89,7 +89,7 @@ impl Run for NodeCommand {
         match self {
             Self::List { cluster, shard } => {
                 let answer = session.api.get(&nodes_path(&cluster, shard)).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     let nodes: Vec<Node> = answer.read("nodes")?;
                     let rows = nodes
                         .into_iter()

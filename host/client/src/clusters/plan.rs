@@ -53,14 +53,14 @@ impl Run for PlanCommand {
         match self {
             Self::List { cluster } => {
                 let answer = session.api.get(&plans_path(&cluster)).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     let plans: Vec<Plan> = answer.read("plans")?;
                     Ok(plans_table(&plans, session.width()))
                 })
             }
             Self::Show(plan_ref) => {
                 let answer = session.api.get(&plan_ref.path()).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     Ok(plan_text(&answer.read("plan")?, session.width()))
                 })
             }
@@ -77,7 +77,7 @@ impl Run for PlanCommand {
             Self::Explain(plan_ref) => {
                 let path = format!("{}/explain", plan_ref.path());
                 let answer = session.api.get(&path).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     Ok(outline(&answer.read::<Value>("explanation")?))
                 })
             }
@@ -115,11 +115,11 @@ impl AppliedPlan<'_> {
                 .collect();
         }
         if !(self.wait && session.json()) {
-            session.show(self.answer, || {
+            session.show(self.answer, |answer| {
                 let queued = count(ids.len(), "migration");
                 Ok(format!(
                     "{}\n\n{queued} queued",
-                    plan_text(&plan, session.width())
+                    plan_text(&answer.read("plan")?, session.width())
                 ))
             })?;
         }

@@ -12,6 +12,7 @@ use super::views::{Migration, MigrationState};
 use crate::connection::Session;
 use crate::error::ClientError;
 use crate::table::{count, decimal};
+use crate::terminal::one_line;
 
 /// How often the progress is read: often enough for a person, without load on the server.
 const POLL: Duration = Duration::from_millis(500);
@@ -155,10 +156,10 @@ impl MigrationProgress {
         if hidden && news && !self.is_over() {
             session.note(&format!("migration {id} ({slots}): {message}"));
         }
-        self.bar.set_prefix(format!("{id}: {slots}"));
+        self.bar.set_prefix(one_line(&format!("{id}: {slots}")));
         self.bar.set_length(migration.total());
         self.bar.set_position(migration.done());
-        self.bar.set_message(message);
+        self.bar.set_message(one_line(&message));
         if is_over(migration) {
             self.bar.abandon();
         }

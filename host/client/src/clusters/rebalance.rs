@@ -103,7 +103,7 @@ impl Run for Rebalance {
             };
             return applied.show(session).await;
         }
-        session.show(&answer, || {
+        session.show(&answer, |answer| {
             let plan: Plan = answer.read("plan")?;
             let hint = match (plan.can_be_applied(), json_text(&plan.id)) {
                 (false, _) => String::new(),

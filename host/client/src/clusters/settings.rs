@@ -139,7 +139,7 @@ fn path(cluster: &ClusterName) -> String {
 }
 
 fn print(session: &Session, answer: &Answer) -> Result<(), ClientError> {
-    session.show(answer, || {
+    session.show(answer, |answer| {
         let (own, effective) = (answer.read("settings")?, answer.read("effective")?);
         Ok(settings_table(&own, &effective, session.width()))
     })

@@ -118,7 +118,7 @@ impl Run for ShardCommand {
         match self {
             Self::List { cluster } => {
                 let answer = session.api.get(&shards_path(&cluster)).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     Ok(list(&answer.read::<Vec<Shard>>("shards")?, session.width()))
                 })
             }

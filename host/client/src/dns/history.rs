@@ -14,7 +14,7 @@ pub(super) async fn show(session: &Session, zone: &ZoneFilter) -> Result<(), Cli
         None => format!("{DNS}/history"),
     };
     let answer = documents::get(session, &path).await?;
-    session.show(&answer, || {
+    session.show(&answer, |answer| {
         let changes: Vec<Change> = answer.read("changes")?;
         Ok(changes_table(&changes, session.width()))
     })

@@ -21,6 +21,7 @@ use crate::connection::{self, Session};
 use crate::error::ClientError;
 use crate::run::Run;
 use crate::table::count;
+use crate::terminal;
 
 /// What to take over, and from where.
 #[derive(Debug, Args)]
@@ -59,11 +60,7 @@ impl Run for Import {
             session.show_json(&json!({"steps": shown, "notes": notes,
                                       "dry_run": self.dry_run}))?;
         } else {
-            session.line(&steps::steps_text(
-                &steps,
-                &notes,
-                console::colors_enabled(),
-            ))?;
+            terminal::print(steps::steps_text(&steps, &notes, console::colors_enabled()))?;
         }
         if self.dry_run {
             return print_for_people(session, "nothing was changed");

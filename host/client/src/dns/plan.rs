@@ -39,7 +39,7 @@ pub(super) async fn show(session: &Session, zone: &ZoneFilter) -> Result<(), Cli
 }
 
 fn print(session: &Session, answer: &Answer) -> Result<(), ClientError> {
-    session.show(answer, || {
+    session.show_styled(answer, |answer| {
         let plans: Vec<Plan> = answer.read("zones")?;
         Ok(plans_text(&plans, console::colors_enabled()))
     })

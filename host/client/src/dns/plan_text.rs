@@ -4,29 +4,29 @@ use console::{Color, Style, measure_text_width};
 
 use super::views::{Action, Plan, Refusal};
 use crate::table::count;
+use crate::terminal::Inert;
 
 /// All zones' plans, one below the other.
-pub(super) fn plans_text(plans: &[Plan], colours: bool) -> String {
-    let texts: Vec<String> = plans.iter().map(|plan| plan_text(plan, colours)).collect();
-    texts.join("\n\n")
+pub(super) fn plans_text(plans: &[Plan], colours: bool) -> Inert {
+    Inert::join(plans.iter().map(|plan| plan_text(plan, colours)), "\n\n")
 }
 
 /// A zone in a line, then a line for each change, refusal and warning.
-fn plan_text(plan: &Plan, colours: bool) -> String {
+fn plan_text(plan: &Plan, colours: bool) -> Inert {
     let changes: Vec<&Action> = plan.actions.iter().filter(|it| it.changes()).collect();
     let waiting = plan.actions.iter().filter(|it| it.waits());
     let rows = changes.into_iter().chain(waiting).map(change);
     let refused = plan.refused.iter().map(|it| refusal(Sign::Refused, it));
     let warned = plan.warnings.iter().map(|it| refusal(Sign::Warned, it));
     let rows: Vec<Row> = rows.chain(refused).chain(warned).collect();
-    let mut lines = vec![title(plan)];
+    let mut lines = vec![Inert::from(title(plan))];
     let key_width = widest(&rows, |row| &row.key);
     let what_width = widest(&rows, |row| &row.what);
     lines.extend(
         rows.iter()
             .map(|row| row.line(key_width, what_width, colours)),
     );
-    lines.join("\n")
+    Inert::join(lines, "\n")
 }
 
 /// `example.com at ali: 1 to create, 2 to update; 3 stay`.
@@ -105,7 +105,7 @@ struct Row {
 }
 
 impl Row {
-    fn line(&self, key_width: usize, what_width: usize, colours: bool) -> String {
+    fn line(&self, key_width: usize, what_width: usize, colours: bool) -> Inert {
         let Self {
             sign,
             key,
@@ -116,7 +116,7 @@ impl Row {
         let what = padded(what, what_width);
         let text = format!("  {} {key}  {what}  {why}", sign.text());
         let style = sign.style().force_styling(colours);
-        style.apply_to(text.trim_end()).to_string()
+        Inert::styled(&style, text.trim_end())
     }
 }
 
@@ -205,25 +205,28 @@ a.example at ali: 1 to create, 1 to update, 1 to delete, 1 refused, 1 warning, 2
   = late.a.example A         stays                           waiting: the last change may not show yet
   ! by-hand.a.example A      refused                         it is not ours
   ? www.a.example A line CU  warning                         the TTL is raised to 600";
-        assert_eq!(plans_text(&[plan()], false), expected);
+        assert_eq!(plans_text(&[plan()], false).to_string(), expected);
     }
 
     #[test]
     fn colours_are_for_terminals() {
-        let coloured = plans_text(&[plan()], true);
+        let coloured = plans_text(&[plan()], true).to_string();
         let green = coloured.lines().nth(1).unwrap();
         assert!(green.starts_with("\u{1b}[32m  + www"), "{green:?}");
         let plain = console::strip_ansi_codes(&coloured).into_owned();
-        assert_eq!(plain, plans_text(&[plan()], false));
+        assert_eq!(plain, plans_text(&[plan()], false).to_string());
     }
 
     #[test]
     fn a_zone_without_a_plan_or_without_changes_says_so() {
         let failed: Plan = from_value(json!({"zone": "b.example", "error": "no answer"})).unwrap();
-        assert_eq!(plan_text(&failed, false), "b.example: no plan: no answer");
+        assert_eq!(
+            plan_text(&failed, false).to_string(),
+            "b.example: no plan: no answer"
+        );
         let done: Plan = from_value(json!({"zone": "b.example", "provider": "ali"})).unwrap();
         assert_eq!(
-            plan_text(&done, false),
+            plan_text(&done, false).to_string(),
             "b.example at ali: nothing to change"
         );
     }

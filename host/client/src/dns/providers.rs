@@ -86,14 +86,14 @@ impl Run for ProviderCommand {
         match self {
             Self::List => {
                 let answer = documents::get(session, &format!("{DNS}/providers")).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     let providers: Vec<Provider> = answer.read("providers")?;
                     Ok(providers_table(&providers, session.width()))
                 })
             }
             Self::Show { name } => {
                 let answer = documents::get(session, &path(&name)).await?;
-                session.show(&answer, || Ok(outline(&answer.read_all::<Value>()?)))
+                session.show(&answer, |answer| Ok(outline(&answer.read_all::<Value>()?)))
             }
             Self::Set {
                 name,
@@ -125,7 +125,7 @@ impl Run for ProviderCommand {
                 let private = private.into_iter();
                 hosts.extend(private.map(|url| json!({"url": url, "private": true})));
                 let answer = grant(session, &path(&name), hosts).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     let provider: Provider = answer.read_all()?;
                     let hosts: Vec<String> = provider.hosts.iter().map(json_text).collect();
                     Ok(format!("provider {name} may reach {}", hosts.join(", ")))
@@ -137,7 +137,7 @@ impl Run for ProviderCommand {
 
 async fn check(session: &Session, name: &BindingName) -> Result<(), ClientError> {
     let answer = documents::post(session, &format!("{}/check", path(name))).await?;
-    session.show(&answer, || {
+    session.show(&answer, |answer| {
         let mut rows = Vec::new();
         for (field, state) in [
             ("missing", "missing"),

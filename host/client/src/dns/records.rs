@@ -44,7 +44,7 @@ impl Run for Records {
         let path = records_path(zone);
         let Some(file) = &self.file else {
             let answer = documents::get(session, &path).await?;
-            return session.show(&answer, || {
+            return session.show(&answer, |answer| {
                 let records: Vec<Record> = answer.read("records")?;
                 Ok(records_table(&records, session.width()))
             });
@@ -52,7 +52,7 @@ impl Run for Records {
         let body = wanted(documents::read(file)?);
         let path = format!("{path}?allow_empty={}", self.allow_empty);
         let answer = documents::put(session, &path, &body, Precondition::None).await?;
-        session.show(&answer, || {
+        session.show(&answer, |answer| {
             let records: Vec<Record> = answer.read("records")?;
             let sets = count(records.len(), "record set");
             Ok(format!("{sets} desired in {zone}"))

@@ -61,14 +61,14 @@ impl Run for ServiceCommand {
         match self {
             Self::List => {
                 let answer = documents::get(session, &format!("{DNS}/services")).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     let services: Vec<Service> = answer.read("services")?;
                     Ok(services_table(&services, session.width()))
                 })
             }
             Self::Show { name } => {
                 let answer = documents::get(session, &path(&name)).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     Ok(service_text(&answer.read_all()?, session.width()))
                 })
             }

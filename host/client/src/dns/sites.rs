@@ -91,7 +91,7 @@ impl Run for SiteCommand {
         match self {
             Self::List => {
                 let answer = documents::get(session, &format!("{DNS}/sites")).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     Ok(sites_table(
                         &answer.read::<Vec<Site>>("sites")?,
                         session.width(),
@@ -100,7 +100,7 @@ impl Run for SiteCommand {
             }
             Self::Show { code } => {
                 let answer = documents::get(session, &path(&code)).await?;
-                session.show(&answer, || Ok(outline(&answer.read_all::<Value>()?)))
+                session.show(&answer, |answer| Ok(outline(&answer.read_all::<Value>()?)))
             }
             Self::Set {
                 code,

@@ -10,7 +10,7 @@ use crate::table::table;
 /// Prints the state of survivor mode at the member that answers.
 pub(super) async fn show(session: &Session) -> Result<(), ClientError> {
     let answer = documents::get(session, &format!("{DNS}/survivor")).await?;
-    session.show(&answer, || {
+    session.show(&answer, |answer| {
         let zones: Vec<SurvivorZone> = answer.read("zones")?;
         Ok(survivor_text(&zones, session.width()))
     })

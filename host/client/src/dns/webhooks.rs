@@ -115,7 +115,7 @@ impl Run for WebhookCommand {
         match self {
             Self::List => {
                 let answer = documents::get(session, &format!("{DNS}/webhooks")).await?;
-                session.show(&answer, || {
+                session.show(&answer, |answer| {
                     let webhooks: Vec<Webhook> = answer.read("webhooks")?;
                     Ok(webhooks_table(&webhooks, session.width()))
                 })

@@ -21,6 +21,7 @@ use crate::connection::Session;
 use crate::error::ClientError;
 use crate::run::Run;
 use crate::table::count;
+use crate::terminal::print_data;
 
 /// What to do with a zone file.
 #[derive(Debug, Subcommand)]
@@ -149,7 +150,11 @@ impl Run for Export {
             true => own_servers(session, answer.read("provider")?, &self.zone).await?,
             false => self.ns,
         };
-        session.show(&answer, || Ok(write(&self.zone, &records, &servers)))
+        if session.json() {
+            return session.show_json(&answer.json());
+        }
+        let file = write(&self.zone, &records, &servers);
+        Ok(print_data(format!("{}\n", file.trim_end()).as_bytes())?)
     }
 }
 

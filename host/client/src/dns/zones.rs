@@ -34,7 +34,7 @@ impl Run for ZoneCommand {
 /// Prints the zones with desired records.
 pub(super) async fn list(session: &Session) -> Result<(), ClientError> {
     let answer = documents::get(session, &format!("{DNS}/zones")).await?;
-    session.show(&answer, || {
+    session.show(&answer, |answer| {
         Ok(zones_table(
             &answer.read::<Vec<Zone>>("zones")?,
             session.width(),

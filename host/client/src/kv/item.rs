@@ -64,7 +64,7 @@ impl Item {
     }
 }
 
-/// What others have written must not steer the terminal.
+/// Quotes a text that would not stay in its line and its column.
 fn printable(text: &str) -> String {
     match text.contains(char::is_control) {
         true => format!("{text:?}"),

@@ -13,6 +13,7 @@ use crate::connection::Session;
 use crate::error::ClientError;
 use crate::run::Run;
 use crate::table::time;
+use crate::terminal::one_line;
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
@@ -89,10 +90,10 @@ fn print(session: &Session, log: &Log, silent_before: &[u64]) -> Result<(), Clie
             } = line;
             session.line(&match session.json() {
                 true => json!(whole).to_string(),
-                false => format!(
+                false => one_line(&format!(
                     "{} {level:<5} member {member}, {binding}, {function}: {text}",
                     time(at_us / 1_000)
-                ),
+                )),
             })
         })
 }

@@ -8,6 +8,7 @@ use crate::api::Answer;
 use crate::dns::documents::{self, Fields};
 use crate::error::ClientError;
 use crate::table::json_text;
+use crate::terminal::Inert;
 
 /// A resource, and what an import does to it.
 pub(super) struct Step {
@@ -162,16 +163,16 @@ fn changed(before: &Fields, after: &Fields, given: &Fields) -> Vec<(String, Valu
 }
 
 /// Like a diff: a line for each resource with its changes, then the notes.
-pub(super) fn steps_text(steps: &[Step], notes: &[String], colours: bool) -> String {
-    let mut lines: Vec<String> = steps.iter().map(|step| line(step, colours)).collect();
+pub(super) fn steps_text(steps: &[Step], notes: &[String], colours: bool) -> Inert {
+    let mut lines: Vec<Inert> = steps.iter().map(|step| line(step, colours)).collect();
     lines.extend(notes.iter().map(|note| {
         let style = Style::new().fg(Color::Yellow).force_styling(colours);
-        style.apply_to(format!("? {note}")).to_string()
+        Inert::styled(&style, &format!("? {note}"))
     }));
-    lines.join("\n")
+    Inert::join(lines, "\n")
 }
 
-fn line(step: &Step, colours: bool) -> String {
+fn line(step: &Step, colours: bool) -> Inert {
     let name = format!("{} {}", step.resource.kind.word(), step.resource.name);
     let (sign, style) = match step.word() {
         "create" => ("+", Style::new().fg(Color::Green)),
@@ -194,7 +195,7 @@ fn line(step: &Step, colours: bool) -> String {
     }
     let style = style.force_styling(colours);
     let text = format!("{sign} {name}: {}", changes.join("; "));
-    style.apply_to(text).to_string()
+    Inert::styled(&style, &text)
 }
 
 #[cfg(test)]
@@ -226,8 +227,8 @@ mod tests {
         let expected = json!({"plugin": "alidns", "zones": ["a.example"],
                               "credentials": {"key": "hunter2"}});
         assert_eq!(*step.document(), expected);
-        let shown =
-            steps_text(std::slice::from_ref(&step), &[], false) + &step.as_json().to_string();
+        let shown = steps_text(std::slice::from_ref(&step), &[], false).to_string()
+            + &step.as_json().to_string();
         assert!(shown.contains("+ provider ali: "), "{shown}");
         assert!(shown.contains("credentials key"), "{shown}");
         assert!(!shown.contains("hunter2"), "{shown}");
@@ -247,7 +248,7 @@ mod tests {
         assert_eq!(*first.document(), expected);
         let again = step(account(), Some(object(first.document().clone())), None);
         assert!(!again.changes(), "a second time there is nothing to do");
-        let shown = steps_text(&[again], &["look out".into()], false);
+        let shown = steps_text(&[again], &["look out".into()], false).to_string();
         assert_eq!(shown, "= provider ali: stays as it is\n? look out");
     }
 
