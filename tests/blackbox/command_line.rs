@@ -8,6 +8,7 @@ mod keys;
 mod plans;
 mod ran;
 mod settings;
+mod tokens_in_clear;
 mod zone_files;
 
 use std::fs;

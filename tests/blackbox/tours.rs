@@ -48,7 +48,7 @@ const OTHER_TOOLS: &str =
     "make run; ip address add 192.0.2.7 dev lo; ip address add 10.0.0.1 dev lo; echo a-secret >F
 PORTOLAN_CONTRACT_SECRET_FILE=F portolan serve --data node --listen 192.0.2.7:44443 --insecure &>node.log &
 redis-server --bind 10.0.0.1 --port 6666 --cluster-enabled yes --protected-mode no &>redis.log &
-sleep 5; portolan dns sites set sh --line CT --server 192.0.2.7:44443
+sleep 5; portolan dns sites set sh --line CT --server http://192.0.2.7:44443
 redis-cli -h 10.0.0.1 -p 6666 cluster addslotsrange 0 16383";
 
 /// Defines a test for each row, which calls [`follow`] with it.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::header::{self, HeaderMap};
+use reqwest::redirect::Policy;
 use reqwest::{Client, Method, RequestBuilder, Response, Url};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -14,6 +15,7 @@ use tokio::time::sleep;
 use crate::authority::{distrust, is_untrusted};
 use crate::error::ClientError;
 use crate::login::Login;
+use crate::server::is_readable_on_the_way;
 use crate::terminal::{for_display, one_line};
 
 /// The longest wait for a server that does not answer at all. A server that is busy with a long request still
@@ -102,6 +104,7 @@ impl Api {
         // An error means that a default is installed already, which is fine.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut builder = Client::builder()
+            .redirect(redirects(&server))
             .connect_timeout(UNRESPONSIVE_AFTER)
             .user_agent(concat!("portolan/", env!("CARGO_PKG_VERSION")))
             // A control plane is in the operator's own network, which a web proxy does not reach.
@@ -242,8 +245,11 @@ impl Api {
     pub(crate) fn unreachable(&self, error: &reqwest::Error) -> ClientError {
         let reason = if error.is_timeout() && !error.is_connect() {
             "no answer in time; whether the request took effect is not known".to_owned()
+        } else if is_untrusted(error) && !self.has_authority {
+            let plain = "for a member that runs with `insecure`, write http:// before its address";
+            format!("{}; {plain}", distrust(false))
         } else if is_untrusted(error) {
-            distrust(self.has_authority)
+            distrust(true)
         } else {
             root_cause(error).to_string()
         };
@@ -384,6 +390,17 @@ impl Answer {
             .chain(of_nodes)
             .chain(of_cluster.filter_map(|it| it.as_str().map(str::to_owned)))
     }
+}
+
+/// Follows a proxy's redirects, but none that takes a request, and the secrets in it, to another place in clear.
+fn redirects(server: &Url) -> Policy {
+    let origin = server.origin();
+    Policy::custom(move |attempt| {
+        if is_readable_on_the_way(attempt.url()) && attempt.url().origin() != origin {
+            return attempt.error("it redirects to an address without encryption");
+        }
+        Policy::default().redirect(attempt)
+    })
 }
 
 /// The text of `{"error":{"message","at"}}`.

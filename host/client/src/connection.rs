@@ -1,16 +1,16 @@
 //! The server to ask, and how to print its answers.
 
 use std::ffi::OsString;
-use std::net::IpAddr;
 
 use clap::Args;
+use clap::builder::FalseyValueParser;
 use console::Term;
-use reqwest::Url;
 use serde_json::Value;
 
 use crate::api::{Answer, Api};
 use crate::error::ClientError;
 use crate::login::{CA_VARIABLE, Login, TOKEN_FILE_VARIABLE};
+use crate::server::{DEFAULT_ADDRESS, Server, TOKEN_IN_CLEAR_VARIABLE, check_secret};
 use crate::terminal::{self, Inert, one_line};
 
 /// The variable that names the server.
@@ -22,17 +22,16 @@ pub const DEFAULT_SERVER: &str = "http://127.0.0.1:8420";
 /// The options of every command that asks a server.
 #[derive(Debug, Args)]
 pub(crate) struct Connection {
-    /// Any member of the group, as a URL or as host:port
+    /// Any member of the group, as a URL or as host:port, which means HTTPS beyond loopback and with --ca
     #[arg(
         long,
         global = true,
         value_name = "URL",
         env = SERVER_VARIABLE,
-        default_value = DEFAULT_SERVER,
-        value_parser = server,
+        default_value = DEFAULT_ADDRESS,
         help_heading = "Server"
     )]
-    server: Url,
+    server: Server,
     /// The file with your token [default: the token in the variable PORTOLAN_TOKEN, or none]
     #[arg(
         long,
@@ -42,6 +41,15 @@ pub(crate) struct Connection {
         help_heading = "Server"
     )]
     token_file: Option<OsString>,
+    /// Send the token to an http:// URL beyond loopback, too, where the network can read it
+    #[arg(
+        long,
+        global = true,
+        env = TOKEN_IN_CLEAR_VARIABLE,
+        value_parser = FalseyValueParser::new(),
+        help_heading = "Server"
+    )]
+    token_in_clear: bool,
     /// Trust only this authority: a PEM file, or the SHA-256 of its certificate
     #[arg(
         long,
@@ -60,6 +68,8 @@ pub(crate) struct Connection {
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) api: Api,
+    /// Whether the operator allows secrets in clear beyond loopback.
+    pub(crate) token_in_clear: bool,
     json: bool,
     /// The terminal's width in columns; none if the output is not a terminal.
     width: Option<u16>,
@@ -70,18 +80,16 @@ impl Session {
         let terminal = Term::stdout();
         let width = terminal.size_checked().map(|(_, columns)| columns);
         let login = Login::read(connection.token_file.as_ref(), connection.ca.as_deref())?;
-        let is_exposed = login.token.is_some() && is_readable_on_the_way(&connection.server);
-        let session = Self {
-            api: Api::new(connection.server, login)?,
+        let server = connection.server.url(login.authority.is_some());
+        if login.token.is_some() {
+            check_secret("the token", &server, connection.token_in_clear)?;
+        }
+        Ok(Self {
+            api: Api::new(server, login)?,
+            token_in_clear: connection.token_in_clear,
             json: connection.json,
             width: width.filter(|_| terminal.is_term()),
-        };
-        if is_exposed {
-            session.note(
-                "warning: the token is sent without encryption, so the network can read it; use https://",
-            );
-        }
-        Ok(session)
+        })
     }
 
     /// Whether to print JSON.
@@ -144,66 +152,5 @@ impl Session {
     /// One line on stderr. An error is ignored.
     pub(crate) fn note(&self, text: &str) {
         terminal::print_error(&format!("portolan: {}", one_line(text)));
-    }
-}
-
-/// Whether requests leave this machine in clear.
-fn is_readable_on_the_way(server: &Url) -> bool {
-    let host = server.host_str().unwrap_or_default();
-    let address = host.trim_start_matches('[').trim_end_matches(']');
-    let address = address.parse::<IpAddr>();
-    let is_here = host == "localhost" || address.is_ok_and(|ip| ip.is_loopback());
-    server.scheme() == "http" && !is_here
-}
-
-/// A server as a URL or as host:port.
-pub(crate) fn server(text: &str) -> Result<Url, String> {
-    let wrong = |reason: &str| format!("{reason}; write http://HOST:PORT or HOST:PORT");
-    let text = match text {
-        // As in the daemon, an empty variable counts as not set.
-        "" => DEFAULT_SERVER.to_owned(),
-        url if url.contains("://") => url.to_owned(),
-        address => format!("http://{address}"),
-    };
-    let url = Url::parse(&text).map_err(|error| wrong(&error.to_string()))?;
-    match url.scheme() {
-        "http" | "https" => Ok(url),
-        other => Err(wrong(&format!("{other} is not supported"))),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_server_is_a_url_or_an_address() {
-        for (text, url) in [
-            ("", "http://127.0.0.1:8420/"),
-            ("10.0.0.1:8420", "http://10.0.0.1:8420/"),
-            ("localhost:8420", "http://localhost:8420/"),
-            ("[::1]:8420", "http://[::1]:8420/"),
-            ("https://a.example/portolan", "https://a.example/portolan"),
-        ] {
-            assert_eq!(server(text).unwrap().as_str(), url);
-        }
-        for wrong in ["ftp://a", "http://", "a:b", "a:70000"] {
-            assert!(server(wrong).is_err(), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn the_network_reads_what_is_not_encrypted() {
-        for (text, is_readable) in [
-            ("127.0.0.1:8420", false),
-            ("[::1]:8420", false),
-            ("localhost:8420", false),
-            ("https://a.example", false),
-            ("10.0.0.1:8420", true),
-            ("http://a.example", true),
-        ] {
-            let server = server(text).unwrap();
-            assert_eq!(is_readable_on_the_way(&server), is_readable, "{text}");
-        }
     }
 }

@@ -27,6 +27,7 @@ mod member;
 mod outline;
 mod plugin;
 mod run;
+mod server;
 mod sse;
 mod status;
 mod table;
@@ -38,6 +39,7 @@ pub use command::{ClientCommand, KeyCommand, PluginCommand};
 pub use connection::{DEFAULT_SERVER, SERVER_VARIABLE};
 pub use error::{ClientError, EXIT_CODES};
 pub use login::{CA_VARIABLE, TOKEN_FILE_VARIABLE, TOKEN_VARIABLE};
+pub use server::TOKEN_IN_CLEAR_VARIABLE;
 
 /// The flags that describe an account, for other commands that take them.
 pub mod flags {

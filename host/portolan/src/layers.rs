@@ -10,7 +10,8 @@ use std::fmt;
 use std::path::Path;
 
 use portolan_client::{
-    CA_VARIABLE, PASSWORD_VARIABLE, SERVER_VARIABLE, TOKEN_FILE_VARIABLE, TOKEN_VARIABLE,
+    CA_VARIABLE, PASSWORD_VARIABLE, SERVER_VARIABLE, TOKEN_FILE_VARIABLE, TOKEN_IN_CLEAR_VARIABLE,
+    TOKEN_VARIABLE,
 };
 use portolan_consensus::Invitation;
 use serde_json::Value as Json;
@@ -24,12 +25,13 @@ use crate::source::Source;
 pub(crate) const CONFIG_VARIABLE: &str = "PORTOLAN_CONFIG";
 
 /// Variables that set no option: the one that names the configuration file, and those of the client commands.
-const NOT_OPTIONS: [&str; 6] = [
+const NOT_OPTIONS: [&str; 7] = [
     CONFIG_VARIABLE,
     SERVER_VARIABLE,
     CA_VARIABLE,
     TOKEN_VARIABLE,
     TOKEN_FILE_VARIABLE,
+    TOKEN_IN_CLEAR_VARIABLE,
     PASSWORD_VARIABLE,
 ];
 

@@ -69,7 +69,7 @@ pub(super) fn command(group: &Cluster, line: &str) -> Command {
     }
     command
         .args(line.split_whitespace())
-        .env("PORTOLAN_SERVER", running.address())
+        .env("PORTOLAN_SERVER", format!("http://{}", running.address()))
         .stdin(Stdio::null())
         .kill_on_drop(true);
     command

@@ -8,7 +8,6 @@ use std::path::PathBuf;
 
 use clap::Args;
 use portolan_dns::ZoneName;
-use reqwest::Url;
 use serde_json::{Value, json};
 
 use self::cocoa_syncer::cluster_info;
@@ -17,9 +16,10 @@ use self::steps::{Step, compare};
 use super::documents;
 use super::secrets::from_file;
 use crate::api::Precondition;
-use crate::connection::{self, Session};
+use crate::connection::Session;
 use crate::error::ClientError;
 use crate::run::Run;
+use crate::server::{Server, check_secret};
 use crate::table::count;
 use crate::terminal;
 
@@ -27,8 +27,8 @@ use crate::terminal;
 #[derive(Debug, Args)]
 pub struct Import {
     /// Any node of the deployment; the import only reads from it
-    #[arg(long, value_name = "URL", value_parser = connection::server)]
-    from: Url,
+    #[arg(long, value_name = "URL")]
+    from: Server,
     /// The file with that node's secret
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
@@ -46,7 +46,9 @@ pub struct Import {
 impl Run for Import {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let secret = from_file(&self.secret_file)?;
-        let info = cluster_info(self.from, &secret).await?;
+        let from = self.from.url(false);
+        check_secret("the secret", &from, session.token_in_clear)?;
+        let info = cluster_info(from, &secret).await?;
         let conversion = convert(info, &self.zones, self.adopt);
         let mut steps = Vec::with_capacity(conversion.resources.len());
         for resource in conversion.resources {

@@ -4,7 +4,6 @@
 
 use std::error::Error;
 use std::io::{self, Cursor};
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{env, fs, iter};
@@ -23,6 +22,7 @@ use serde_json::json;
 
 use super::read;
 use crate::error::ClientError;
+use crate::server;
 
 const LAYER: &str = "application/wasm";
 const CONFIG: &str = "application/vnd.wasm.config.v0+json";
@@ -228,8 +228,7 @@ fn image(reference: &str) -> Result<Reference, ClientError> {
 /// Only a registry on this machine is asked without TLS.
 fn is_loopback(registry: &str) -> bool {
     let url = Url::parse(&format!("http://{registry}")).ok();
-    let host = url.as_ref().and_then(Url::host_str).unwrap_or_default();
-    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    url.as_ref().is_some_and(server::is_loopback)
 }
 
 fn failed(action: &str, image: &Reference, error: &OciDistributionError) -> ClientError {
