@@ -5,6 +5,7 @@ mod dns;
 mod dns_import;
 mod escapes;
 mod keys;
+mod locks;
 mod plans;
 mod ran;
 mod settings;

@@ -14,7 +14,7 @@ use crate::connection::{Connection, Session};
 use crate::dns::DnsCommand;
 use crate::error::{ClientError, EXIT_CODES};
 use crate::key::{KeyState, Rotate};
-use crate::kv::KvCommand;
+use crate::kv::{KvCommand, Supervisor};
 use crate::member::MemberCommand;
 use crate::plugin::{Accept, Install, List, Logs, Remove, Rollback, Show};
 use crate::run::Run;
@@ -81,6 +81,9 @@ pub enum ClientCommand {
     /// Show the group, its sites, zones and clusters on one screen, with all troubles first
     #[command(after_help = TROUBLE_CODES)]
     Status(Verb<Status>),
+    /// Run a command for `portolan kv lock`, and end all that it starts
+    #[command(hide = true)]
+    Supervise(Supervisor),
 }
 
 /// A noun, whose verbs are subcommands.
@@ -127,6 +130,7 @@ impl ClientCommand {
             Self::Whoami(verb) => run(verb.connection, verb.arguments),
             Self::Tls(noun) => run(noun.connection, noun.command),
             Self::Status(verb) => run(verb.connection, verb.arguments),
+            Self::Supervise(supervisor) => block_on(supervisor.run()),
         }
     }
 }

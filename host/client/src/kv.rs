@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use self::item::Item;
 use self::lock::Lock;
+pub(crate) use self::lock::Supervisor;
 use self::requests::{MAX_STEPS, Pages, TXN, grant, key_path, open, send};
 use self::watch::Changes;
 use crate::connection::Session;

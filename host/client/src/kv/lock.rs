@@ -1,25 +1,27 @@
 //! `portolan kv lock`: a command that runs in one place at a time.
 //!
-//! The lock is a key with a lease. The command is killed before the lease can have ended. That fails if this process is
-//! itself suspended or killed, so the command gets the key's revision as a fencing token.
+//! The lock is a key with a lease. The command and all that it has started are killed before the lease can have ended,
+//! and when the key is taken away. That fails if this process is suspended, so the command gets the key's revision as
+//! a fencing token.
 
-use std::io::{IsTerminal as _, stdin};
-use std::os::unix::process::ExitStatusExt as _;
+mod claim;
+mod signals;
+mod supervisor;
+
 use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::kill;
 use nix::unistd::Pid;
 use reqwest::Method;
-use serde_json::json;
-use tokio::process::Command;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::item::Item;
-use super::requests::{LEASES, TXN, grant, seconds, send};
-use super::watch::Changes;
+use self::claim::Claim;
+use self::signals::{Signals, is_from_keyboard};
+pub(crate) use self::supervisor::Supervisor;
+use self::supervisor::{LOST, code_of, has_own_groups};
+use super::requests::{LEASES, grant, seconds, send};
 use crate::connection::Session;
 use crate::error::ClientError;
 use crate::run::Run;
@@ -49,20 +51,29 @@ impl Run for Lock {
         let asked = Instant::now();
         let lease = grant(session, self.ttl).await?;
         let path = format!("{LEASES}/{lease}");
-        let mut lost = pin!(keep_alive(
+        let mut expired = pin!(keep_alive(
             session,
             &path,
             Duration::from_secs(self.ttl),
             asked
         ));
+        let claim = Claim::new(session, &self.key, &lease, &self.command[0]);
         let acquired = tokio::select! {
             biased;
-            error = &mut lost => Err(error),
+            error = &mut expired => Err(error),
             signal = signals.next() => Err(ClientError::Failed(format!("ended by {signal}"))),
-            acquired = self.acquire(session, &lease) => acquired,
+            acquired = claim.acquire(!self.no_wait) => acquired,
         };
         let outcome = match acquired {
-            Ok(revision) => self.execute(revision, lost, signals).await,
+            Ok(revision) => {
+                let lost = async {
+                    tokio::select! {
+                        error = expired => error,
+                        error = claim.taken_away(revision) => error,
+                    }
+                };
+                self.execute(revision, pin!(lost), signals).await
+            }
             Err(error) => Err(error),
         };
         if send(session, Method::DELETE, &path, None)
@@ -76,57 +87,7 @@ impl Run for Lock {
 }
 
 impl Lock {
-    /// Waits for the lock, and returns its revision.
-    async fn acquire(&self, session: &Session, lease: &str) -> Result<u64, ClientError> {
-        let key = &self.key;
-        let txn = json!({
-            "compare": [{"key": key, "exists": false}],
-            "then": [{"put": {"key": key, "value": self.command[0], "lease": lease}}],
-            "else": [{"get": {"key": key}}],
-        });
-        let refused = |message| {
-            Err(ClientError::Refused {
-                status: 409,
-                message,
-            })
-        };
-        let mut is_told = false;
-        loop {
-            let answer = match send(session, Method::POST, TXN, Some(&txn)).await {
-                Err(error) if error.is_transient() => {
-                    sleep(AGAIN_AFTER).await;
-                    continue;
-                }
-                answer => answer?,
-            };
-            let revision = answer.read("revision")?;
-            let Some(held) = answer.read::<Vec<Item>>("items")?.pop() else {
-                return Ok(revision);
-            };
-            match held.lease {
-                // An attempt whose answer was lost has got it.
-                Some(holder) if holder == lease => return Ok(held.revision.unwrap_or(revision)),
-                None => return refused(format!("the key {key:?} is no lock: it has no lease")),
-                Some(holder) if self.no_wait => {
-                    return refused(format!("the lease {holder} holds the lock {key:?}"));
-                }
-                Some(holder) if !is_told => {
-                    session.note(&format!("waiting: the lease {holder} holds the lock"))
-                }
-                Some(_) => {}
-            }
-            is_told = true;
-            // A role that only has this one key may not watch it as a prefix.
-            if Changes::new(session, key, Some(revision))
-                .next()
-                .await
-                .is_err()
-            {
-                sleep(AGAIN_AFTER).await;
-            }
-        }
-    }
-
+    /// Returns when the command and all that it has started have ended.
     async fn execute(
         &self,
         revision: u64,
@@ -135,37 +96,26 @@ impl Lock {
     ) -> Result<(), ClientError> {
         let program = &self.command[0];
         let failed = |error| ClientError::Failed(format!("cannot run {program}: {error}"));
-        let mut command = Command::new(program);
-        command
-            .args(&self.command[1..])
-            .env("PORTOLAN_LOCK_REVISION", revision.to_string());
-        // In a group of its own, its children end with it. But only our group may read the terminal.
-        let has_group = !stdin().is_terminal();
-        if has_group {
-            command.process_group(0);
-        }
-        let mut child = command.spawn().map_err(failed)?;
-        let id = child.id().map(u32::cast_signed);
-        let receiver = id.map(|id| Pid::from_raw(if has_group { -id } else { id }));
+        let mut child = Supervisor::start(&self.command, revision).map_err(failed)?;
+        let receiver = child.id().map(|id| Pid::from_raw(id.cast_signed()));
         let pass_on = |signal| receiver.map(|receiver| kill(receiver, signal));
         let status = loop {
             tokio::select! {
                 biased;
                 error = &mut lost => {
-                    pass_on(Signal::SIGKILL);
+                    pass_on(LOST);
                     child.wait().await.map_err(failed)?;
                     return Err(ClientError::Failed(format!("{error}; {program} was killed")));
                 }
                 status = child.wait() => break status.map_err(failed)?,
-                // A terminal sends Ctrl-C to the whole group itself.
-                signal = signals.next() => if has_group || signal != Signal::SIGINT {
+                signal = signals.next() => if has_own_groups() || !is_from_keyboard(signal) {
                     pass_on(signal);
                 },
             }
         };
-        match status.code().or(status.signal().map(|signal| 128 + signal)) {
-            Some(0) => Ok(()),
-            code => Err(ClientError::Command(code.unwrap_or(1) as u8)),
+        match code_of(status) {
+            0 => Ok(()),
+            code => Err(ClientError::Command(code as u8)),
         }
     }
 }
@@ -194,32 +144,6 @@ async fn keep_alive(
         match renewed.unwrap_or_else(|_| Err("its lease was not renewed in time".to_owned())) {
             Ok(at) => sent = at,
             Err(reason) => return ClientError::Failed(format!("the lock is lost: {reason}")),
-        }
-    }
-}
-
-/// The signals that would end this process and leave the command running.
-struct Signals([tokio::signal::unix::Signal; 3]);
-
-impl Signals {
-    fn new() -> Result<Self, ClientError> {
-        let handle = |kind| {
-            signal(kind)
-                .map_err(|error| ClientError::Failed(format!("cannot handle signals: {error}")))
-        };
-        Ok(Self([
-            handle(SignalKind::interrupt())?,
-            handle(SignalKind::terminate())?,
-            handle(SignalKind::hangup())?,
-        ]))
-    }
-
-    async fn next(&mut self) -> Signal {
-        let [interrupt, terminate, hangup] = &mut self.0;
-        tokio::select! {
-            _ = interrupt.recv() => Signal::SIGINT,
-            _ = terminate.recv() => Signal::SIGTERM,
-            _ = hangup.recv() => Signal::SIGHUP,
         }
     }
 }

@@ -1,0 +1,40 @@
+//! The signals that would end a process and leave its command running.
+
+use nix::sys::signal::Signal;
+use tokio::signal::unix::{self, SignalKind};
+
+use crate::error::ClientError;
+
+pub(super) struct Signals([unix::Signal; 4]);
+
+impl Signals {
+    pub(super) fn new() -> Result<Self, ClientError> {
+        Ok(Self([
+            handle(Signal::SIGINT)?,
+            handle(Signal::SIGQUIT)?,
+            handle(Signal::SIGTERM)?,
+            handle(Signal::SIGHUP)?,
+        ]))
+    }
+
+    pub(super) async fn next(&mut self) -> Signal {
+        let [interrupt, quit, terminate, hangup] = &mut self.0;
+        tokio::select! {
+            _ = interrupt.recv() => Signal::SIGINT,
+            _ = quit.recv() => Signal::SIGQUIT,
+            _ = terminate.recv() => Signal::SIGTERM,
+            _ = hangup.recv() => Signal::SIGHUP,
+        }
+    }
+}
+
+/// Has this process receive a signal instead of its default action.
+pub(super) fn handle(signal: Signal) -> Result<unix::Signal, ClientError> {
+    unix::signal(SignalKind::from_raw(signal as i32))
+        .map_err(|error| ClientError::Failed(format!("cannot handle {signal}: {error}")))
+}
+
+/// Whether a terminal sends this signal to all processes of its foreground group itself.
+pub(super) fn is_from_keyboard(signal: Signal) -> bool {
+    matches!(signal, Signal::SIGINT | Signal::SIGQUIT)
+}
