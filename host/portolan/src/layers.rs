@@ -14,11 +14,13 @@ use portolan_client::{
     TOKEN_VARIABLE,
 };
 use portolan_consensus::Invitation;
+use serde::Deserialize as _;
 use serde_json::Value as Json;
-use toml::de::{DeTable, DeValue};
+use toml::de::{DeTable, DeValue, Deserializer};
 use toml::{Spanned, Table, Value};
 
 use crate::config::{Config, ConfigError};
+use crate::old_names::{self, OLD_NAMES};
 use crate::source::Source;
 
 /// The variable that names the configuration file.
@@ -138,7 +140,15 @@ impl Layers {
                 reason,
             }
         };
-        let document = DeTable::parse(&text).map_err(wrong)?;
+        let mut document = DeTable::parse(&text).map_err(wrong)?;
+        for name in OLD_NAMES {
+            if let Some((at, is_ignored)) = name.rename(document.get_mut()) {
+                let note = old_names::note(name.old, name.new, is_ignored);
+                let line = position(&text, at).0;
+                self.warnings
+                    .push(format!("{}:{line}: {note}", path.display()));
+            }
+        }
         let mut found = Vec::new();
         keys("", document.get_ref(), &self.known, &mut found);
         for (key, at) in &found {
@@ -151,8 +161,8 @@ impl Layers {
                 });
             }
         }
-        toml::from_str::<Config>(&text).map_err(wrong)?;
-        let mut table: Table = toml::from_str(&text).map_err(wrong)?;
+        Config::deserialize(Deserializer::from(document.clone())).map_err(wrong)?;
+        let mut table = Table::deserialize(Deserializer::from(document)).map_err(wrong)?;
         for (key, at) in found {
             if let Some(value) = take(&mut table, &key) {
                 let line = position(&text, at).0;
@@ -178,6 +188,20 @@ impl Layers {
             .keys()
             .map(|path| (env_name(path), path.clone()))
             .collect();
+        let mut variables: BTreeMap<String, String> = variables.into_iter().collect();
+        for name in OLD_NAMES {
+            let (old, new) = (env_name(name.old), env_name(name.new));
+            let Some(text) = variables.remove(&old).filter(|text| !text.is_empty()) else {
+                continue;
+            };
+            let is_ignored = variables.get(&new).is_some_and(|text| !text.is_empty());
+            self.warnings.push(old_names::note(&old, &new, is_ignored));
+            if !is_ignored {
+                let source = Source::Variable(old);
+                let value = read_text(name.new, (name.convert)(&text), &source)?;
+                self.set(name.new, value, source);
+            }
+        }
         for (name, text) in variables {
             if !name.starts_with("PORTOLAN_") || NOT_OPTIONS.contains(&name.as_str()) {
                 continue;

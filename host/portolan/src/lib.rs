@@ -16,6 +16,7 @@ mod init;
 mod journal;
 mod keys;
 mod layers;
+mod old_names;
 mod options;
 pub mod panics;
 mod passphrase;
