@@ -13,6 +13,10 @@ use crate::plugins::PluginCommand;
 use crate::recover::Recover;
 use crate::restore::Restore;
 
+/// The first digits of the commit that this program was built from, or `unknown`.
+pub const COMMIT: &str = env!("BUILT_COMMIT");
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("BUILT_COMMIT"), ")");
+
 const AFTER_HELP: &str = "\
 Every option can also be set in the configuration file (`portolan config show --default` prints a \
 commented one) and in an environment variable: raft.profile is PORTOLAN_RAFT_PROFILE. A flag wins over a \
@@ -27,7 +31,7 @@ configuration is wrong; 3 not found; 4 conflict with the current state; 5 the se
 
 /// Portolan: a replicated control plane for DNS lines and sharded clusters.
 #[derive(Debug, Parser)]
-#[command(name = "portolan", version, after_help = EXIT_CODES)]
+#[command(name = "portolan", version = VERSION, after_help = EXIT_CODES)]
 pub struct Cli {
     /// What to do.
     #[command(subcommand)]

@@ -306,3 +306,22 @@ fn a_second_signal_ends_the_daemon_in_the_middle_of_a_request() {
     let (code, log) = daemon.ended(Duration::from_secs(2));
     assert_eq!(code, Some(1), "{log}");
 }
+
+#[test]
+fn the_version_names_the_commit() {
+    let printed = String::from_utf8(output(&["--version"]).stdout).unwrap();
+    let (version, commit) = (env!("CARGO_PKG_VERSION"), portolan::cli::COMMIT);
+    assert_eq!(printed, format!("portolan {version} ({commit})\n"));
+    let mut git = Command::new("git");
+    let head = git
+        .args(["--git-dir=../../.git", "rev-parse", "HEAD"])
+        .output();
+    // Sources without their repository have nothing to compare with.
+    if let Some(head) = head.ok().filter(|head| head.status.success()) {
+        let head = String::from_utf8(head.stdout).unwrap();
+        assert!(
+            commit.len() == 7 && head.starts_with(commit),
+            "{commit} is not {head}"
+        );
+    }
+}

@@ -136,7 +136,10 @@ fn every_command_in_the_documentation_is_one() {
                     | ErrorKind::MissingSubcommand
                     | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
             );
-            let is_help = error.kind() == ErrorKind::DisplayHelp;
+            let is_help = matches!(
+                error.kind(),
+                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion
+            );
             assert!(
                 is_help || is_part && !is_whole,
                 "{}: portolan {}: {error}",
