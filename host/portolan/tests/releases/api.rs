@@ -1,0 +1,233 @@
+//! An OpenAPI document as facts: routes, parameters, and the fields of requests and of successful answers, with their
+//! types and words. Bounds and patterns are not among them.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::{OPENAPI, description, of_releases};
+
+/// The routes of a release without an OpenAPI document, as `METHOD PATH`.
+const ROUTES: &str = "routes.txt";
+
+#[derive(Default)]
+struct Facts {
+    /// What a client may rely on.
+    offered: BTreeSet<String>,
+    /// What a client must send: a route or an object, and a part of it.
+    demanded: BTreeSet<(String, String)>,
+}
+
+/// Where a schema is used.
+#[derive(Clone, Copy)]
+struct Usage<'a> {
+    document: &'a Value,
+    is_request: bool,
+    /// Whether it is one of several forms, so that what it requires does not always hold.
+    is_choice: bool,
+    /// The references that lead here.
+    within: &'a [&'a str],
+}
+
+fn fields(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+fn items(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+/// Without the names of its parameters, which no client sends.
+fn route(method: &str, path: &str) -> String {
+    let segments = path
+        .split('/')
+        .map(|it| if it.starts_with('{') { "{}" } else { it });
+    format!(
+        "{} {}",
+        method.to_uppercase(),
+        Vec::from_iter(segments).join("/")
+    )
+}
+
+impl Facts {
+    fn of(document: &Value) -> Self {
+        let mut facts = Self::default();
+        for (path, methods) in fields(&document["paths"]) {
+            for (method, operation) in fields(methods) {
+                facts.operation(document, &route(method, path), operation);
+            }
+        }
+        facts
+    }
+
+    fn operation(&mut self, document: &Value, route: &str, operation: &Value) {
+        self.offered.insert(route.to_owned());
+        let request = Usage {
+            document,
+            is_request: true,
+            is_choice: false,
+            within: &[],
+        };
+        for parameter in items(&operation["parameters"]).filter(|it| it["in"] != "path") {
+            let name = format!("{} {}", parameter["in"], parameter["name"]);
+            self.schema(
+                &format!("{route} takes {name}"),
+                &parameter["schema"],
+                request,
+            );
+            if parameter["required"] == true {
+                self.demanded.insert((route.to_owned(), name));
+            }
+        }
+        let body = &operation["requestBody"];
+        if body["required"] == true {
+            self.demanded
+                .insert((route.to_owned(), "a body".to_owned()));
+        }
+        for (media, content) in fields(&body["content"]) {
+            self.schema(
+                &format!("{route} takes {media} "),
+                &content["schema"],
+                request,
+            );
+        }
+        let answer = Usage {
+            is_request: false,
+            ..request
+        };
+        for (status, response) in fields(&operation["responses"]).filter(|it| it.0.starts_with('2'))
+        {
+            let at = format!("{route} answers {status}");
+            let headers = fields(&response["headers"]).map(|(name, _)| format!("{at} with {name}"));
+            self.offered.extend(headers);
+            for (media, content) in fields(&response["content"]) {
+                self.schema(&format!("{at} {media} "), &content["schema"], answer);
+            }
+            self.offered.insert(at);
+        }
+    }
+
+    fn schema(&mut self, at: &str, schema: &Value, usage: Usage<'_>) {
+        self.offered.insert(at.to_owned());
+        if let Some(reference) = schema["$ref"]
+            .as_str()
+            .filter(|it| !usage.within.contains(it))
+        {
+            let within = &[usage.within, &[reference]].concat();
+            let schema = usage.document.pointer(&reference[1..]).unwrap();
+            self.schema(at, schema, Usage { within, ..usage });
+        }
+        let forms: Vec<&Value> = items(&schema["oneOf"])
+            .chain(items(&schema["anyOf"]))
+            .collect();
+        let is_choice =
+            usage.is_choice || forms.iter().filter(|it| it["type"] != "null").count() > 1;
+        for form in forms {
+            self.schema(at, form, Usage { is_choice, ..usage });
+        }
+        let types = items(&schema["type"])
+            .chain([&schema["type"]])
+            .filter_map(Value::as_str);
+        // An answer that is never null any more breaks nobody.
+        let types = types.filter(|it| usage.is_request || *it != "null");
+        self.offered.extend(types.map(|it| format!("{at} as {it}")));
+        let words = items(&schema["enum"]).chain(schema.get("const"));
+        self.offered.extend(words.map(|it| format!("{at} = {it}")));
+        for name in items(&schema["required"]).filter(|_| !usage.is_choice) {
+            match usage.is_request {
+                true => self.demanded.insert((at.to_owned(), name.to_string())),
+                false => self.offered.insert(format!("{at} always with {name}")),
+            };
+        }
+        let named = fields(&schema["properties"]).chain(fields(&schema["patternProperties"]));
+        let named = named.map(|(name, schema)| (format!(".{name}"), schema));
+        let placed = items(&schema["prefixItems"]).enumerate();
+        let placed = placed.map(|(place, schema)| (format!("[{place}]"), schema));
+        let others = [
+            ("[]", "items"),
+            (".*", "additionalProperties"),
+            ("", "contentSchema"),
+        ];
+        let others = others.map(|(step, keyword)| (step.to_owned(), &schema[keyword]));
+        let others = others.into_iter().filter(|(_, schema)| schema.is_object());
+        for (step, schema) in named.chain(placed).chain(others) {
+            self.schema(&format!("{at}{step}"), schema, usage);
+        }
+    }
+
+    /// What is gone from an earlier document, and what is newly demanded of its clients.
+    fn broken(&self, old: &Self) -> Vec<String> {
+        let demanded = self.demanded.difference(&old.demanded);
+        let demanded = demanded.filter(|(at, _)| old.offered.contains(at));
+        let demanded = demanded.map(|(at, part)| format!("{at} needs {part}"));
+        old.offered
+            .difference(&self.offered)
+            .cloned()
+            .chain(demanded)
+            .collect()
+    }
+}
+
+fn parsed(text: &str) -> Facts {
+    Facts::of(&serde_json::from_str(text).unwrap())
+}
+
+#[test]
+fn the_routes_and_fields_of_every_release_are_there() {
+    let today = parsed(&description());
+    for (file, text) in of_releases(OPENAPI) {
+        let broken = today.broken(&parsed(&text));
+        assert!(broken.is_empty(), "{}: {broken:#?}", file.display());
+    }
+    for (file, text) in of_releases(ROUTES) {
+        for line in text.lines() {
+            let (method, path) = line.split_once(' ').unwrap();
+            let is_there = today.offered.contains(&route(method, path));
+            assert!(is_there, "{}: {line}", file.display());
+        }
+    }
+}
+
+#[test]
+fn a_route_a_field_or_a_word_that_goes_is_noticed() {
+    let document: Value = serde_json::from_str(&description()).unwrap();
+    let today = Facts::of(&document);
+    for (pointer, value, expected) in [
+        ("/paths/~1write", json!({}), "POST /write"),
+        (
+            "/paths/~1api~1v1~1kv~1watch/get/parameters",
+            json!([]),
+            r#""prefix""#,
+        ),
+        (
+            "/components/schemas/SiteSpecInput/properties",
+            json!({}),
+            ".lines",
+        ),
+        (
+            "/components/schemas/Member/properties/id/type",
+            json!("string"),
+            ".id as integer",
+        ),
+        (
+            "/components/schemas/VerbInput/oneOf/0/const",
+            json!("see"),
+            r#"= "read""#,
+        ),
+        (
+            "/components/schemas/RuleInput/required",
+            json!(["new"]),
+            r#"needs "new""#,
+        ),
+    ] {
+        let mut changed = document.clone();
+        *changed
+            .pointer_mut(pointer)
+            .unwrap_or_else(|| panic!("no {pointer}")) = value;
+        let broken = Facts::of(&changed).broken(&today);
+        assert!(
+            broken.iter().any(|it| it.ends_with(expected)),
+            "{pointer}: {broken:#?}"
+        );
+    }
+}

@@ -1,0 +1,129 @@
+//! The command line as a list of facts, one in a line. `<1>` is a command's first argument without a name.
+
+use std::collections::BTreeSet;
+
+use clap::{Arg, ArgAction, Command, CommandFactory as _};
+use portolan::Cli;
+
+use crate::{COMMANDS, of_releases};
+
+const REQUIRED: &str = " is required";
+
+pub(crate) fn of_today() -> BTreeSet<String> {
+    facts("portolan", &Cli::command())
+}
+
+/// What a command and those below it take. Hidden commands are the program's own business.
+fn facts(path: &str, command: &Command) -> BTreeSet<String> {
+    let mut all = BTreeSet::new();
+    for (place, argument) in (1..).zip(command.get_positionals()) {
+        all.extend(of_argument(&format!("{path} <{place}>"), argument));
+    }
+    for flag in command.get_arguments() {
+        let long = flag
+            .get_long()
+            .into_iter()
+            .chain(flag.get_all_aliases().unwrap_or_default());
+        let short = flag
+            .get_short()
+            .into_iter()
+            .chain(flag.get_all_short_aliases().unwrap_or_default());
+        let names = long
+            .map(|name| format!("--{name}"))
+            .chain(short.map(|name| format!("-{name}")));
+        for name in names {
+            all.extend(of_argument(&format!("{path} {name}"), flag));
+        }
+    }
+    for below in command.get_subcommands().filter(|it| !it.is_hide_set()) {
+        for name in [below.get_name()]
+            .into_iter()
+            .chain(below.get_all_aliases())
+        {
+            let path = format!("{path} {name}");
+            all.extend(facts(&path, below));
+            all.insert(path);
+        }
+    }
+    all
+}
+
+fn of_argument(name: &str, argument: &Arg) -> Vec<String> {
+    let takes_value = argument.get_action().takes_values();
+    let may_be_bare = argument
+        .get_num_args()
+        .is_some_and(|it| it.min_values() == 0);
+    let mut ends = vec![
+        match takes_value && !may_be_bare && !argument.is_positional() {
+            true => " VALUE".to_owned(),
+            false => String::new(),
+        },
+    ];
+    for value in argument
+        .get_possible_values()
+        .iter()
+        .filter(|_| takes_value)
+    {
+        ends.extend(
+            value
+                .get_name_and_aliases()
+                .map(|value| format!("={value}")),
+        );
+    }
+    ends.extend(
+        argument
+            .get_env()
+            .map(|variable| format!(" ${}", variable.display())),
+    );
+    for (is_so, end) in [
+        (matches!(argument.get_action(), ArgAction::Append), " ..."),
+        (argument.is_global_set(), " is global"),
+        (argument.is_required_set(), REQUIRED),
+    ] {
+        ends.extend(is_so.then(|| end.to_owned()));
+    }
+    ends.iter().map(|end| format!("{name}{end}")).collect()
+}
+
+/// What is gone, and what an old command newly requires.
+fn broken(old: &BTreeSet<String>, new: &BTreeSet<String>) -> Vec<String> {
+    let gone = old.difference(new).filter(|fact| !fact.ends_with(REQUIRED));
+    let demanded = new.difference(old).filter(|fact| {
+        let argument = fact
+            .strip_suffix(REQUIRED)
+            .and_then(|it| it.rsplit_once(' '));
+        argument.is_some_and(|(command, _)| old.contains(command))
+    });
+    gone.chain(demanded).cloned().collect()
+}
+
+#[test]
+fn the_commands_and_flags_of_every_release_are_accepted() {
+    let today = of_today();
+    for (file, text) in of_releases(COMMANDS) {
+        let broken = broken(&text.lines().map(str::to_owned).collect(), &today);
+        assert!(broken.is_empty(), "{}: {broken:#?}", file.display());
+    }
+}
+
+#[test]
+fn a_flag_may_be_added_or_renamed_with_an_alias_and_no_more() {
+    let with = |flags: Vec<Arg>| {
+        facts(
+            "p",
+            &Command::new("p").subcommand(Command::new("c").args(flags)),
+        )
+    };
+    let flag = |name: &'static str| Arg::new(name).long(name).value_parser(["x"]);
+    let old = with(vec![flag("a")]);
+    for (flags, expected) in [
+        (vec![flag("a"), flag("b")], &[][..]),
+        (vec![flag("b").alias("a")], &[]),
+        (vec![flag("b")], &["p c --a VALUE", "p c --a=x"]),
+        (vec![flag("a").value_parser(["y"])], &["p c --a=x"]),
+        (vec![flag("a").required(true)], &["p c --a is required"]),
+    ] {
+        assert_eq!(broken(&old, &with(flags)), expected);
+    }
+    assert!(broken(&old, &BTreeSet::new()).contains(&"p c".to_owned()));
+}
