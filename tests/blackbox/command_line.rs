@@ -1,6 +1,7 @@
 //! Sharded clusters and DNS steering from the command line: the real binary as a process, against running
 //! members.
 
+mod commit;
 mod dns;
 mod dns_import;
 mod escapes;

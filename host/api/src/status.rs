@@ -135,6 +135,7 @@ pub(crate) async fn report(state: &ApiState) -> Report {
         divergence: member.divergence(),
         group: member.view(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        commit: member.versions().commit.clone(),
         features: member.versions().features,
         group_features: member.feature_level().level,
         certificate_until_ms: member.certificate().map(|it| it.expires_ms),

@@ -73,6 +73,7 @@ struct Member {
     heard_ms: Option<u64>,
     round_trip_ms: Option<f64>,
     version: Option<String>,
+    commit: Option<String>,
     certificate_until_ms: Option<u64>,
     state: String,
 }
@@ -166,6 +167,7 @@ fn members_table(members: &[Member], width: Option<u16>) -> String {
             or_empty(member.heard_ms.map(|ms| format!("{}s ago", ms / 1_000))),
             or_empty(member.round_trip_ms.map(|ms| format!("{} ms", decimal(ms)))),
             or_empty(member.version.as_deref()),
+            or_empty(member.commit.as_deref()),
             or_empty(member.certificate_until_ms.map(time)),
             member.state.clone(),
         ]
@@ -178,6 +180,7 @@ fn members_table(members: &[Member], width: Option<u16>) -> String {
         "HEARD",
         "ROUND TRIP",
         "VERSION",
+        "COMMIT",
         "CERTIFICATE UNTIL",
         "STATE",
     ];

@@ -60,8 +60,7 @@ impl Member {
         Self::start_as(options, Versions::default()).await
     }
 
-    /// As [`Member::start`], with the versions of another release. For tests of groups with members of several
-    /// releases.
+    /// As [`Member::start`], with these versions: the program adds its commit, and tests name another release.
     ///
     /// # Errors
     /// As [`Member::start`].

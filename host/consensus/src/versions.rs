@@ -18,6 +18,9 @@ const PROTOCOLS: (u8, u8) = (1, 2);
 pub struct Versions {
     /// The daemon's release, such as `0.1.0`.
     pub release: String,
+    /// The commit that the daemon was built from. Only the program knows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
     /// The oldest and the newest protocol between members that it speaks.
     pub protocols: (u8, u8),
     /// The highest feature level that it has, see [`FEATURES`].
@@ -29,6 +32,7 @@ impl Default for Versions {
     fn default() -> Self {
         Self {
             release: env!("CARGO_PKG_VERSION").to_owned(),
+            commit: None,
             protocols: PROTOCOLS,
             features: FEATURES.len() as u32,
         }

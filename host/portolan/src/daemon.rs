@@ -16,7 +16,7 @@ use portolan_api::{
     register_process, router, serve, watch_troubles,
 };
 use portolan_backup::Backups;
-use portolan_consensus::{Member, Options, StartMode, Tls, holds_member, within};
+use portolan_consensus::{Member, Options, StartMode, Tls, Versions, holds_member, within};
 use portolan_engine::Engines;
 use portolan_health::{Detector, Prober};
 use portolan_keyring::Keyring;
@@ -35,6 +35,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 pub use self::error::DaemonError;
+use crate::cli::COMMIT;
 use crate::cluster_nodes::ClusterNodes;
 use crate::config::Config;
 use crate::first_steps::FirstSteps;
@@ -212,7 +213,11 @@ async fn start(
     let advertise = config.advertise.unwrap_or_else(|| address.to_string());
     let own_data = config.data.clone();
     let sandbox = sandbox_options(config.sandbox, &config.data, tls.url(&advertise));
-    let member = Member::start(Options {
+    let versions = Versions {
+        commit: Some(COMMIT.to_owned()),
+        ..Versions::default()
+    };
+    let options = Options {
         id: config.id,
         advertise,
         data: config.data,
@@ -221,9 +226,9 @@ async fn start(
         limits: config.limits.clone(),
         tls,
         registry: registry.clone(),
-    });
+    };
     // Loading blocks this thread, while those of the store answer that the daemon is starting.
-    let member = within(store, Box::pin(member)).await?;
+    let member = within(store, Member::start_as(options, versions)).await?;
     let access = Access::new(member.clone(), config.access, lets_all_in, own_data.clone())?;
     let sandbox = Sandbox::with_compiler(sandbox, &registry, plugins::compiler())?;
     let signers = Signers {

@@ -29,6 +29,8 @@ pub(crate) struct Report {
     /// The daemon's version; empty if that version does not report it.
     #[serde(default)]
     pub(crate) version: String,
+    #[serde(default)]
+    pub(crate) commit: Option<String>,
     /// The feature level that it has.
     #[serde(default)]
     pub(crate) features: u32,
@@ -233,6 +235,8 @@ pub(crate) struct Row {
     round_trip_ms: Option<f64>,
     /// None if it does not answer.
     version: Option<String>,
+    /// The commit that it was built from; none if it does not answer, or does not say.
+    commit: Option<String>,
     /// The feature level that it has; the group gets the lowest of all.
     features: Option<u32>,
     /// When its certificate expires. Milliseconds since 1970.
@@ -274,6 +278,7 @@ pub(crate) fn rows(asked: &Report, reports: &Reports) -> Vec<Row> {
             heard_ms: member.heard_ms.filter(|_| view.leader != Some(id)),
             round_trip_ms: member.round_trip_us.map(|us| us as f64 / 1_000.0),
             version: version.filter(|version| !version.is_empty()),
+            commit: report.and_then(|report| report.commit.clone()),
             features: report.map(|report| report.features),
             certificate_until_ms: report.and_then(|report| report.certificate_until_ms),
             ready: state == "ready",

@@ -79,7 +79,7 @@ fn samples() -> Vec<Sample> {
     let (cluster, incarnation): (ClusterId, Incarnation) = (id.parse().unwrap(), id.parse().unwrap());
     let run: Run = serde_json::from_str(r#"{"number":3,"token":4}"#).unwrap();
     let addr = || "a:1".to_owned();
-    let versions = || Versions { release: "0.1.0".into(), protocols: (1, 1), features: 1 };
+    let versions = || Versions { release: "0.1.0".into(), commit: None, protocols: (1, 1), features: 1 };
     let leader = LeaderIdOf::<TypeConfig>::new(5, 1);
     let vote = Vote::from_leader_id(leader, true);
     let at = |index| LogId::new(leader, index);
