@@ -76,15 +76,20 @@ impl Workload {
     /// Starts `clients` clients of the members at `addresses`. Workloads of different names write
     /// different keys.
     pub fn start(name: &str, clients: u64, addresses: &[String]) -> Self {
+        let members: Vec<Client> = addresses.iter().map(Client::new).collect();
+        Self::through(name, clients, &members)
+    }
+
+    /// The same with a client for each member, which may speak TLS and show a token.
+    pub fn through(name: &str, clients: u64, members: &[Client]) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let acknowledged = Arc::new(AtomicU64::new(0));
-        let members: Vec<Client> = addresses.iter().map(Client::new).collect();
         let mut tasks = JoinSet::new();
         for number in 0..clients {
             let writer = Writer {
                 name: format!("{name}-{number}"),
                 seed: number + 1,
-                members: members.clone(),
+                members: members.to_vec(),
                 stop: stop.clone(),
                 acknowledged: acknowledged.clone(),
             };
