@@ -6,10 +6,12 @@ DIST      := plugins/dist
 WASM      := wasm32-wasip2
 # One process per test where cargo-nextest is installed, cargo's own runner otherwise.
 RUNNER    := $(shell MAKEFLAGS= cargo nextest --version >/dev/null 2>&1 && echo nextest run || echo test)
+# The commit that `make upgrade-test` upgrades from.
+LAST_RELEASE := aca07ea
 # The suites whose clients are not written in Rust, the longest first.
 SUITES    := console api gateways monitoring
 
-.PHONY: $(SUITES) daemon screenshots openapi package package-test
+.PHONY: $(SUITES) daemon screenshots openapi package package-test upgrade-test
 .PHONY: run test conformance examples wit fuzz doc sdk fixtures simulate faults bench gate lint format licences linters plugins guests targets packages powerdns valkey fmt clean
 
 ## Build everything and start a group of one on 127.0.0.1:8420, its data in ./portolan-data, that also
@@ -45,6 +47,13 @@ api: daemon
 ## The packages under a real systemd, and the commands of the manifests. Needs root, so only the gate includes it.
 package-test: daemon
 	tests/suite.sh package
+
+## A loaded group of three of the last release, which is built from git, is upgraded one member at a time. `OLD=FILE`
+## takes a ready program instead. The gate does not include it.
+upgrade-test: packages
+	cargo build --workspace --bin portolan --test command
+	old=$(if $(OLD),$(abspath $(OLD)),$$(tests/last-release.sh $(LAST_RELEASE))) && PORTOLAN_OLD_BIN=$$old \
+	  cargo test --workspace --test command --test blackbox upgrades::rolling -- --ignored --nocapture
 
 # With the tests, so that no dependency gets other features than in `make test`.
 daemon: packages plugins
@@ -83,8 +92,8 @@ doc:
 sdk:
 	cargo package --allow-dirty --all-features -p portolan-plugin -p portolan-rdata -p portolan-tsig -p portolan-credentials
 
-## Keep what this release writes, in tests/fixtures: its messages, and a member's data directory. All later releases
-## must read them. What is there is never overwritten.
+## Keep what this release writes, in tests/fixtures: its messages, a member's data directory, and its interfaces.
+## All later releases must accept them. What is there is never overwritten.
 fixtures: packages plugins
 	PORTOLAN_FIXTURES=1 cargo $(RUNNER) --workspace has_fixtures
 

@@ -4,6 +4,7 @@
 //! fixtures` adds the present release; what is there never changes.
 
 mod data;
+mod rolling;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -268,6 +269,7 @@ fn next_release() -> Versions {
     let this = Versions::default();
     Versions {
         release: "99.0.0".into(),
+        commit: Some("9999999".into()),
         protocols: (this.protocols.0, this.protocols.1 + 1),
         features: this.features + 1,
     }
