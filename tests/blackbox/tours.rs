@@ -98,7 +98,7 @@ tours! {
     a_rotation(
         "docs/operations.md", ["Start a group of three", "Certificates", "Rotate the cluster key"], ""
     );
-    an_upgrade("docs/operations.md", ["Start a group of three", "Upgrade"], "");
+    an_upgrade("docs/upgrade.md", ["docs/operations.md#Start a group of three", "One member at a time"], "");
 
     the_configuration("docs/configuration.md", ["Configuration"], "cp examples/portolan.toml .");
     coming_from_other_tools("docs/coming-from.md", ["CocoaSyncer", "kvrocks-controller"], OTHER_TOOLS);
@@ -198,7 +198,7 @@ fn read(page: &str) -> String {
     fs::read_to_string(format!("{ROOT}/{page}")).expect("read the page")
 }
 
-/// Runs the commands `before`, and then those in the sections of a page.
+/// Runs the commands `before`, and then those in the sections of a page. `PAGE#SECTION` is one of another page.
 fn follow(page: &str, sections: &[&str], before: &str) {
     let mut machine = Machine::start();
     let before = Step {
@@ -206,9 +206,10 @@ fn follow(page: &str, sections: &[&str], before: &str) {
         ..Step::default()
     };
     before.run(&mut machine);
-    let steps = steps(&read(page));
-    for section in sections {
-        let steps = steps.iter().filter(|step| step.section == *section);
+    for &section in sections {
+        let (page, section) = section.split_once('#').unwrap_or((page, section));
+        let steps = steps(&read(page));
+        let steps = steps.iter().filter(|step| step.section == section);
         let steps: Vec<&Step> = steps.collect();
         assert!(!steps.is_empty(), "{page} has no commands in {section:?}");
         for step in steps {
