@@ -1,13 +1,14 @@
 //! `portolan plugin build` and `dev`. The folder's Makefile knows the tools of its language.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 use std::{env, fs, thread};
 
 use clap::Args;
+use portolan_client::terminal::{print, print_error};
 use portolan_sandbox::{Inspected, inspect};
 
 use crate::error::AuthorError;
@@ -77,9 +78,9 @@ impl Dev {
             if now != built_from {
                 built_from = now;
                 match self.swap(&mut running) {
-                    Ok(Some(line)) if writeln!(io::stdout(), "{line}").is_err() => return Ok(line),
+                    Ok(Some(line)) if print(line.as_str()).is_err() => return Ok(line),
                     Ok(_) => {}
-                    Err(error) => eprintln!("{error}; waiting for the next change"),
+                    Err(error) => print_error(&format!("{error}; waiting for the next change")),
                 }
             }
             thread::sleep(LOOK_EVERY);
