@@ -14,6 +14,7 @@ mod calls;
 mod common;
 mod credentials;
 mod dns;
+mod echoes;
 mod failures;
 mod floods;
 mod http;

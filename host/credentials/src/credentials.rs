@@ -10,9 +10,11 @@ use zeroize::Zeroizing;
 
 use crate::ask::{CredentialAsk, Use};
 use crate::error::CredentialError;
+use crate::escaping::ends_within_escape;
 use crate::mask::Mask;
 use crate::part::{Encoding, Part, Word};
-use crate::token::Header;
+use crate::token::{Header, LONGEST_TOKEN, TokenAsk};
+use crate::tokens::Tokens;
 
 /// The credentials of one binding: those of the operator, and the tokens of its service.
 #[derive(Default)]
@@ -24,15 +26,9 @@ pub struct Credentials {
 
 #[derive(Default)]
 struct Learned {
-    tokens: BTreeMap<String, Token>,
+    tokens: Tokens,
     /// For all values; made when it is needed.
     mask: Option<Arc<Mask>>,
-}
-
-struct Token {
-    value: SecretString,
-    /// From then on the plugin is told to log in. A call that has just seen the token can still use it.
-    renew_at: Instant,
 }
 
 impl Credentials {
@@ -59,9 +55,7 @@ impl Credentials {
         let tokens = &self.learned.lock().tokens;
         let is_held = |ask: &&CredentialAsk| match ask.token {
             None => self.given.contains_key(&ask.name),
-            Some(_) => tokens
-                .get(&ask.name)
-                .is_some_and(|token| now < token.renew_at),
+            Some(_) => tokens.is_fresh(&ask.name, now),
         };
         self.asks
             .iter()
@@ -72,9 +66,7 @@ impl Credentials {
 
     /// Has the plugin renew a token. It is still masked.
     pub fn forget(&self, token: &str, now: Instant) {
-        if let Some(token) = self.learned.lock().tokens.get_mut(token) {
-            token.renew_at = now;
-        }
+        self.learned.lock().tokens.expire(token, now);
     }
 
     /// The value of a credential for this use. Every use begins here.
@@ -96,19 +88,20 @@ impl Credentials {
                 .cloned()
                 .ok_or(CredentialError::NotHeld(name));
         };
-        let value = self
-            .learned
-            .lock()
-            .tokens
-            .get(&name)
-            .map(|it| it.value.clone());
-        value.ok_or_else(|| CredentialError::NoToken(name, token.from.clone()))
+        let tokens = &self.learned.lock().tokens;
+        match tokens.value(&name) {
+            Some(value) => Ok(value.clone()),
+            None if tokens.refused.contains(&name) => Err(CredentialError::Invalid(format!(
+                "the token `{name}` was not kept, because it contains a credential or another token"
+            ))),
+            None => Err(CredentialError::NoToken(name, token.from.clone())),
+        }
     }
 
     /// Puts a text together.
     ///
     /// # Errors
-    /// If it has too many parts, or a credential that is not for this use.
+    /// If it has too many parts, a credential that is not for this use, or one that would complete an escape.
     pub fn join(
         &self,
         parts: &[Part],
@@ -136,44 +129,90 @@ impl Credentials {
                     (pair.into(), Encoding::Base64)
                 }
             };
+            // A server would read `%` and the beginning of the value as one character, and return the rest unmasked.
+            let is_sent = matches!(purpose, Use::Header | Use::Query | Use::Body);
+            if is_sent && ends_within_escape(&text) {
+                let text = "a credential follows an unfinished escape, such as `%` or `\\`";
+                return Err(CredentialError::Invalid(text.to_owned()));
+            }
             let encoded = Zeroizing::new(encoding.apply(value.expose_secret().as_bytes()));
             text.extend_from_slice(&encoded);
         }
         Ok(text)
     }
 
-    /// Takes the declared tokens out of a response, and keeps them for nine tenths of their lifetimes.
+    /// Takes the declared tokens out of a response, and keeps them for nine tenths of their lifetimes. A response that
+    /// has one is masked.
     pub fn take_tokens(&self, headers: &mut [Header], body: &mut Vec<u8>, now: Instant) {
-        for ask in &self.asks {
-            let found = ask
-                .token
-                .as_ref()
-                .and_then(|token| token.take(headers, body));
-            let Some((value, lifetime)) = found else {
-                continue;
-            };
-            let mut learned = self.learned.lock();
-            let known = learned
-                .tokens
-                .get(&ask.name)
-                .map(|it| it.value.expose_secret());
-            if known != Some(value.expose_secret()) {
-                learned.mask = None;
+        let declared = self.asks.iter();
+        let declared = declared.filter_map(|ask| Some((&ask.name, ask.token.as_ref()?)));
+        let mut found = Vec::new();
+        for (name, token) in declared {
+            if let Some(value) = token.find(headers, body, |bytes| bytes) {
+                self.learn(name, token, &value, (headers, body), now);
+                found.push(token);
             }
-            let renew_at = now + lifetime * 9 / 10;
-            learned
-                .tokens
-                .insert(ask.name.clone(), Token { value, renew_at });
+        }
+        if found.is_empty() {
+            return;
+        }
+        // The mask comes first: taking a token out can cut a secret in two, and neither half would be recognised.
+        let mask = self.mask();
+        for bytes in headers
+            .iter_mut()
+            .map(|(_, value)| value)
+            .chain([&mut *body])
+        {
+            *bytes = mask.apply(std::mem::take(bytes));
+        }
+        for token in found {
+            token.take(headers, body);
         }
     }
 
-    /// The mask for all values that there are now.
+    /// Keeps a token, unless there is a secret in it, or a piece of one.
+    ///
+    /// A plugin can have a service echo a secret into the place of a token. Kept, that would give the secret the uses
+    /// of the token, and one more encoding with each round, until the mask no longer knows it.
+    fn learn(
+        &self,
+        name: &str,
+        token: &TokenAsk,
+        value: &str,
+        (headers, body): (&[Header], &[u8]),
+        now: Instant,
+    ) {
+        if !(1..=LONGEST_TOKEN).contains(&value.len()) {
+            return;
+        }
+        let mut learned = self.learned.lock();
+        if !learned.tokens.has_had(name, value) {
+            let mask = learned.mask(&self.given);
+            // A digit keeps JSON valid, whether the secret is in a string or a number.
+            let without_secrets = token.find(headers, body, |bytes| mask.replace(bytes, "1"));
+            let is_untouched = without_secrets.is_some_and(|it| *it == value);
+            if !is_untouched || mask.covers(value.as_bytes()) {
+                learned.tokens.refused.insert(name.to_owned());
+                return;
+            }
+            learned.mask = None;
+        }
+        let renew_at = now + token.lifetime(body) * 9 / 10;
+        learned.tokens.keep(name, value, renew_at);
+    }
+
+    /// The mask for all values that there are now, and for the tokens that they have replaced.
     pub fn mask(&self) -> Arc<Mask> {
-        let Learned { tokens, mask } = &mut *self.learned.lock();
+        self.learned.lock().mask(&self.given)
+    }
+}
+
+impl Learned {
+    fn mask(&mut self, given: &BTreeMap<String, SecretString>) -> Arc<Mask> {
+        let tokens = self.tokens.all().map(|(_, value)| value);
         // A plugin may be able to choose its token. In one pass, it could find out whether a credential begins so.
-        let both =
-            || mask_of(self.given.values()).then(mask_of(tokens.values().map(|it| &it.value)));
-        mask.get_or_insert_with(|| Arc::new(both())).clone()
+        let both = || Arc::new(mask_of(given.values()).then(mask_of(tokens)));
+        self.mask.get_or_insert_with(both).clone()
     }
 }
 
@@ -234,6 +273,19 @@ mod tests {
             );
             assert_eq!(credentials.mask().text("key: sesame"), "key: [masked]");
         }
+    }
+
+    #[test]
+    fn a_login_may_name_a_credential_beside_its_token() {
+        let asks = json!([{"name": "access", "token": {"from": {"json": "/token"}}}]);
+        let mut credentials =
+            Credentials::new(serde_json::from_value(asks).unwrap(), BTreeMap::new());
+        credentials.give("account", "20481024");
+        let mut body = br#"{"account": 20481024, "token": "fresh-token"}"#.to_vec();
+        credentials.take_tokens(&mut [], &mut body, Instant::now());
+        assert_eq!(body, br#"{"account": [masked], "token": "[masked]"}"#);
+        let parts = Part::of_template(b"{{access}}").unwrap();
+        assert_eq!(joined(&credentials, &parts), "fresh-token");
     }
 
     #[test]

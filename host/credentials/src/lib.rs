@@ -1,19 +1,22 @@
 //! Credentials that a plugin uses without seeing them. The daemon and the SDK's host for tests share this code.
 //!
 //! * `ask`: what a manifest says about a credential, and the uses that it allows.
-//! * `credentials`: [`Credentials`], the values of one binding. `token`: those that a service hands out.
+//! * `credentials`: [`Credentials`], the values of one binding. `token`, `tokens`: those that a service hands out.
 //! * `part`: texts with credentials in them. `signature`: HMACs, hashes and signatures.
-//! * `mask`: finds credentials in responses.
+//! * `mask`: finds credentials in responses, in all their `forms`, and below any `escaping`.
 
 #![forbid(unsafe_code)]
 
 mod ask;
 mod credentials;
 mod error;
+mod escaping;
+mod forms;
 mod mask;
 mod part;
 mod signature;
 mod token;
+mod tokens;
 
 pub use ask::{CredentialAsk, Use};
 pub use credentials::Credentials;

@@ -1,25 +1,17 @@
 //! Finds credentials in responses.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
-use base64::Engine;
-use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE, URL_SAFE_NO_PAD};
 
-use crate::part::Encoding;
+use crate::escaping::Escaping;
+use crate::forms::{Forms, is_encoded};
 
 /// Replaces a credential.
 pub(crate) const MASKED: &str = "[masked]";
 
-/// Shorter values would match everywhere by chance, and cannot be secret anyway.
-const SHORTEST: usize = 4;
-
-/// From this length on, a value is also searched for in upper and in lower case. A shorter one may be a word.
-const NO_WORD: usize = 12;
-
-/// A longer secret is not searched for in two encodings at once, which takes two hundred times its length.
-const LONG: usize = 512;
+/// How many layers of escapes are undone, such as a URL in JSON within JSON. Each one can triple the work.
+const LAYERS: usize = 3;
 
 /// Up to this many bytes of patterns, the fastest automaton is used. It takes up to 512 bytes for each.
 const FEW_BYTES: usize = 4 << 10;
@@ -31,25 +23,35 @@ const FEW_BYTES: usize = 4 << 10;
 #[derive(Default)]
 pub struct Mask {
     /// Applied one after the other.
-    passes: Vec<AhoCorasick>,
+    passes: Vec<Pass>,
+}
+
+/// The search for some secrets.
+struct Pass {
+    patterns: AhoCorasick,
+    /// The patterns from this index on are [`Forms::excerpts`].
+    first_excerpt: usize,
 }
 
 impl Mask {
     /// The mask for these secrets.
     pub fn new<'a>(secrets: impl IntoIterator<Item = &'a [u8]>) -> Self {
-        let secrets = secrets.into_iter().filter(|it| it.len() >= SHORTEST);
-        let sent: BTreeSet<Vec<u8>> = secrets.flat_map(as_sent).collect();
-        let mut forms: BTreeSet<Vec<u8>> = sent.iter().flat_map(|it| echoes(it)).collect();
-        forms.retain(|form| form.len() >= SHORTEST);
-        let kind = match forms.iter().map(Vec::len).sum() {
+        let mut forms = Forms::default();
+        secrets.into_iter().for_each(|secret| forms.add(secret));
+        let all = || forms.whole.iter().chain(&forms.excerpts);
+        let kind = match all().map(Vec::len).sum() {
             0 => return Self::default(),
             1..=FEW_BYTES => AhoCorasickKind::DFA,
             _ => AhoCorasickKind::ContiguousNFA,
         };
         // It fails only for gigabytes of patterns.
-        let patterns = AhoCorasick::builder().kind(Some(kind)).build(&forms);
+        let patterns = AhoCorasick::builder().kind(Some(kind)).build(all());
+        let pass = |patterns| Pass {
+            patterns,
+            first_excerpt: forms.whole.len(),
+        };
         Self {
-            passes: patterns.into_iter().collect(),
+            passes: patterns.into_iter().map(pass).collect(),
         }
     }
 
@@ -61,105 +63,93 @@ impl Mask {
 
     /// Returns the bytes with every secret masked.
     pub fn apply(&self, bytes: Vec<u8>) -> Vec<u8> {
-        self.passes.iter().fold(bytes, masked)
+        self.replace(bytes, MASKED)
     }
 
     /// The same for a text.
     pub fn text(&self, text: &str) -> String {
         String::from_utf8_lossy(&self.apply(text.into())).into_owned()
     }
+
+    /// Returns the bytes with `filler` in the place of every secret.
+    pub(crate) fn replace(&self, bytes: Vec<u8>, filler: &str) -> Vec<u8> {
+        let apply = |bytes: Vec<u8>, pass: &Pass| {
+            let spans = pass.find(&bytes, LAYERS);
+            if spans.is_empty() {
+                return bytes;
+            }
+            let (mut masked, mut from) = (Vec::with_capacity(bytes.len()), 0);
+            for span in spans {
+                masked.extend_from_slice(&bytes[from..span.start]);
+                masked.extend_from_slice(filler.as_bytes());
+                from = span.end;
+            }
+            masked.extend_from_slice(&bytes[from..]);
+            masked
+        };
+        self.passes.iter().fold(bytes, apply)
+    }
+
+    /// Whether there is a secret in these bytes.
+    pub(crate) fn covers(&self, bytes: &[u8]) -> bool {
+        let mut passes = self.passes.iter();
+        passes.any(|pass| !pass.find(bytes, LAYERS).is_empty())
+    }
+}
+
+impl Pass {
+    /// The places of secrets, in order, below up to this many layers of escapes.
+    ///
+    /// Each family of escapes is undone by itself, in each order. If all were undone at once, a `%` before a secret
+    /// in JSON would swallow its first characters.
+    fn find(&self, text: &[u8], layers: usize) -> Vec<Range<usize>> {
+        let mut found = self.find_unescaped(text);
+        if layers == 0 {
+            return found;
+        }
+        for escaping in Escaping::ALL {
+            if let Some(plain) = escaping.undo(text) {
+                let mut below = self.find(&plain, layers - 1);
+                escaping.trace_back(text, &mut below);
+                found.append(&mut below);
+            }
+        }
+        found.sort_by_key(|span| span.start);
+        let mut spans = Vec::new();
+        found.into_iter().for_each(|span| merge(&mut spans, span));
+        spans
+    }
+
+    fn find_unescaped(&self, text: &[u8]) -> Vec<Range<usize>> {
+        let (mut spans, mut run_end) = (Vec::new(), 0);
+        // They come in the order of their ends.
+        for found in self.patterns.find_overlapping_iter(text) {
+            let mut span = found.range();
+            // An excerpt stands for the whole run of encoded characters that it is in.
+            if found.pattern().as_usize() >= self.first_excerpt && span.end > run_end {
+                let belongs = |byte: &&u8| is_encoded(**byte);
+                span.start -= text[..span.start].iter().rev().take_while(belongs).count();
+                span.end += text[span.end..].iter().take_while(belongs).count();
+                run_end = span.end;
+            }
+            merge(&mut spans, span);
+        }
+        spans
+    }
 }
 
 /// Matches that overlap are masked together. Otherwise, a plugin could write most of a value that it knows before a
 /// secret, have the first character of that complete the match, and read the rest.
-fn masked(bytes: Vec<u8>, patterns: &AhoCorasick) -> Vec<u8> {
-    let mut spans: Vec<Range<usize>> = Vec::new();
-    // They come in the order of their ends.
-    for found in patterns.find_overlapping_iter(&bytes) {
-        let mut span = found.range();
-        while let Some(before) = spans.pop_if(|before| before.end > span.start) {
-            span.start = span.start.min(before.start);
-        }
-        spans.push(span);
+fn merge(spans: &mut Vec<Range<usize>>, mut span: Range<usize>) {
+    while let Some(before) = spans.pop_if(|before| before.end > span.start) {
+        span = span.start.min(before.start)..span.end.max(before.end);
     }
-    if spans.is_empty() {
-        return bytes;
-    }
-    let (mut masked, mut from) = (Vec::with_capacity(bytes.len()), 0);
-    for span in spans {
-        masked.extend_from_slice(&bytes[from..span.start]);
-        masked.extend_from_slice(MASKED.as_bytes());
-        from = span.end;
-    }
-    masked.extend_from_slice(&bytes[from..]);
-    masked
-}
-
-/// What a plugin can make of a secret: an encoding of it, or a part of a pair in base64.
-fn as_sent(secret: &[u8]) -> Vec<Vec<u8>> {
-    match secret.len() {
-        ..=LONG => encoded(secret)
-            .chain(within_base64(secret, &STANDARD_NO_PAD))
-            .collect(),
-        _ => vec![secret.to_vec()],
-    }
-}
-
-fn encoded(value: &[u8]) -> impl Iterator<Item = Vec<u8>> {
-    Encoding::ALL
-        .into_iter()
-        .map(|encoding| encoding.apply(value))
-}
-
-/// How servers return what they were sent.
-fn echoes(sent: &[u8]) -> Vec<Vec<u8>> {
-    let mut forms: Vec<Vec<u8>> = encoded(sent).collect();
-    forms.extend(within_base64(sent, &STANDARD_NO_PAD));
-    forms.extend(within_base64(sent, &URL_SAFE_NO_PAD));
-    if sent.len() >= NO_WORD {
-        forms.extend([sent.to_ascii_lowercase(), sent.to_ascii_uppercase()]);
-    }
-    let text = |encoding: Encoding| String::from_utf8_lossy(&encoding.apply(sent)).into_owned();
-    let (raw, json, form) = (
-        text(Encoding::Raw),
-        text(Encoding::Json),
-        text(Encoding::Form),
-    );
-    let html = raw
-        .replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;");
-    let escaped = [
-        hex::encode_upper(sent),
-        URL_SAFE.encode(sent),
-        // Read as a form, written as a form, and written as a path.
-        raw.replace('+', " "),
-        form.replace("%20", "+")
-            .replace('~', "%7E")
-            .replace("%2A", "*"),
-        form.replace("%2F", "/"),
-        // JSON as PHP, .NET and Gson write it.
-        json.replace('/', "\\/"),
-        json.replace('+', "\\u002B"),
-        json.replace('=', "\\u003d"),
-        html.replace('"', "&quot;"),
-        html,
-    ];
-    forms.extend(escaped.map(String::into_bytes));
-    forms
-}
-
-/// The base64 characters that depend only on `value`, for each of the three ways in which it can lie in a longer text.
-fn within_base64(value: &[u8], engine: &impl Engine) -> [Vec<u8>; 3] {
-    [(0, 0), (1, 2), (2, 3)].map(|(offset, shared_with_before)| {
-        let bytes = [&[0; 2][..offset], value].concat();
-        let wholly_known = bytes.len() * 8 / 6;
-        engine.encode(bytes)[shared_with_before..wholly_known].into()
-    })
+    spans.push(span);
 }
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine as _;
     use base64::engine::general_purpose::STANDARD;
 
     use super::*;
@@ -177,6 +167,10 @@ mod tests {
             r#"s3cret\/\"v+lue"#,
             r#"s3cret/\"v\u002Blue"#,
             "s3cret/&quot;v+lue",
+            "s3cret%2f%22v%2blue",
+            r#"s3cret\\\/\\\"v+lue"#,
+            r"s3cret/\\u0026#34;v+lue",
+            "%733cret&#x2F;&#34;v&plus;lue",
             "S3CRET/\"V+LUE",
             &hex::encode(SECRET),
             &STANDARD.encode(SECRET),
@@ -188,6 +182,20 @@ mod tests {
             let echo = STANDARD.encode(format!("{user}:{SECRET}:tail"));
             assert!(mask.text(&echo).contains(MASKED), "{echo}");
         }
+    }
+
+    #[test]
+    fn a_long_secret_is_masked_in_two_encodings() {
+        let secret: String = (0..600).map(|it| it.to_string()).collect();
+        let echo = STANDARD.encode(format!("key {}!", hex::encode(&secret)));
+        let mask = Mask::new([secret.as_bytes()]);
+        assert_eq!(mask.text(&format!("<{echo}>")), "<[masked]>");
+    }
+
+    #[test]
+    fn what_precedes_a_secret_does_not_hide_it_in_an_escape() {
+        let mask = Mask::new([&b"41-and&more"[..]]);
+        assert_eq!(mask.text(r"%41-and\u0026more"), "%[masked]");
     }
 
     #[test]

@@ -4,14 +4,17 @@ use std::fmt;
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use zeroize::Zeroizing;
 
 use crate::mask::MASKED;
 
 /// The longest token, in bytes. Servers refuse longer headers.
-const LONGEST: usize = 16 << 10;
+pub(crate) const LONGEST_TOKEN: usize = 16 << 10;
+
+/// A larger body is a list and no login. Parsing it would take many times its size.
+const LONGEST_LOGIN: usize = 256 << 10;
 
 /// A header of a response: its name in lower case, and its value.
 pub type Header = (String, Vec<u8>);
@@ -64,20 +67,41 @@ impl TokenAsk {
         }
     }
 
-    /// Takes the token out of a response, and returns it with its lifetime.
+    /// The token in a response, if the header or the body that has it is first passed through `view`.
+    pub(crate) fn find(
+        &self,
+        headers: &[Header],
+        body: &[u8],
+        view: impl Fn(Vec<u8>) -> Vec<u8>,
+    ) -> Option<Zeroizing<String>> {
+        let (mut headers, mut body) = match self.from {
+            Place::Json(_) if body.len() > LONGEST_LOGIN => return None,
+            Place::Json(_) => (Vec::new(), view(body.to_vec())),
+            Place::Header(_) | Place::Cookie(_) => {
+                let viewed = |(name, value): &Header| (name.clone(), view(value.clone()));
+                (headers.iter().map(viewed).collect(), Vec::new())
+            }
+        };
+        self.take(&mut headers, &mut body)
+    }
+
+    /// Takes the token out of a response.
     pub(crate) fn take(
         &self,
         headers: &mut [Header],
         body: &mut Vec<u8>,
-    ) -> Option<(SecretString, Duration)> {
+    ) -> Option<Zeroizing<String>> {
         let value = match &self.from {
             Place::Json(pointer) => take_field(body, pointer),
             Place::Header(name) => take_header(headers, name, ""),
             Place::Cookie(name) => take_header(headers, "set-cookie", &format!("{name}=")),
         };
-        let value = value.filter(|value| (1..=LONGEST).contains(&value.len()))?;
-        let seconds = self.named_lifetime(body).unwrap_or(self.seconds);
-        Some((value.into(), Duration::from_secs(seconds.into())))
+        value.map(Zeroizing::new)
+    }
+
+    /// The lifetime of the token in the response with this body.
+    pub(crate) fn lifetime(&self, body: &[u8]) -> Duration {
+        Duration::from_secs(self.named_lifetime(body).unwrap_or(self.seconds).into())
     }
 
     /// Some services write the number as a string.
@@ -88,9 +112,8 @@ impl TokenAsk {
     }
 }
 
-/// A larger body is a list and no login. Parsing it would take many times its size.
 fn json(body: &[u8]) -> Option<Value> {
-    (body.len() <= 256 << 10).then(|| serde_json::from_slice(body).ok())?
+    (body.len() <= LONGEST_LOGIN).then(|| serde_json::from_slice(body).ok())?
 }
 
 /// The body is written anew, because it can have the token with any escapes.

@@ -1,0 +1,96 @@
+//! What a secret looks like once a plugin has had it encoded and a server has returned it.
+
+use std::collections::BTreeSet;
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE, URL_SAFE_NO_PAD};
+
+use crate::escaping::Escaping;
+use crate::part::Encoding;
+
+/// Shorter values would match everywhere by chance, and cannot be secret anyway.
+const SHORTEST: usize = 4;
+
+/// From this length on, a value is also searched for in upper and in lower case. A shorter one may be a word.
+const NO_WORD: usize = 12;
+
+/// How many characters of a twice encoded secret identify it.
+const EXCERPT: usize = 32;
+
+/// The texts that give secrets away. Escapes are not among them; see [`Escaping`].
+#[derive(Default)]
+pub(crate) struct Forms {
+    pub(crate) whole: BTreeSet<Vec<u8>>,
+    /// The middles of secrets that are encoded twice, in base64 or in hexadecimal digits. In full, these would take
+    /// two hundred times the length of a secret.
+    pub(crate) excerpts: BTreeSet<Vec<u8>>,
+}
+
+impl Forms {
+    pub(crate) fn add(&mut self, secret: &[u8]) {
+        if secret.len() < SHORTEST {
+            return;
+        }
+        for sent in as_sent(secret) {
+            let (long, short): (Vec<_>, Vec<_>) =
+                encoded(&sent).partition(|form| sent != secret && form.len() > EXCERPT);
+            let whole = short.into_iter().chain(quoted(&sent));
+            self.whole.extend(whole.filter(|it| it.len() >= SHORTEST));
+            let middle = |form: &Vec<u8>| form[(form.len() - EXCERPT) / 2..][..EXCERPT].to_vec();
+            self.excerpts.extend(long.iter().map(middle));
+        }
+    }
+}
+
+/// Whether a byte can belong to a text of which [`Forms::excerpts`] has the middle.
+pub(crate) fn is_encoded(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"+/=-_".contains(&byte)
+}
+
+/// What a plugin can make of a secret: an encoding of it, or a part of a pair in base64.
+fn as_sent(secret: &[u8]) -> BTreeSet<Vec<u8>> {
+    let encoded = Encoding::ALL.map(|encoding| encoding.apply(secret));
+    let paired = within_base64(secret, &STANDARD_NO_PAD);
+    encoded.into_iter().chain(paired).collect()
+}
+
+/// How servers return what they were sent as a text.
+fn quoted(sent: &[u8]) -> Vec<Vec<u8>> {
+    let swapped = |from: u8, to: u8| -> Vec<u8> {
+        let swap = |byte: &u8| if *byte == from { to } else { *byte };
+        sent.iter().map(swap).collect()
+    };
+    // As it is, read as a form, and written as a form.
+    let mut forms = vec![sent.to_vec(), swapped(b'+', b' '), swapped(b' ', b'+')];
+    forms.extend(Escaping::ALL.iter().filter_map(|it| it.undo(sent)));
+    forms.extend(Escaping::Percent.undo(&swapped(b'+', b' ')));
+    if sent.len() >= NO_WORD {
+        forms.extend([sent.to_ascii_lowercase(), sent.to_ascii_uppercase()]);
+    }
+    forms
+}
+
+/// How servers return what they were sent as bytes.
+fn encoded(sent: &[u8]) -> impl Iterator<Item = Vec<u8>> + use<> {
+    let alone = [
+        hex::encode(sent),
+        hex::encode_upper(sent),
+        STANDARD.encode(sent),
+        URL_SAFE.encode(sent),
+        URL_SAFE_NO_PAD.encode(sent),
+    ];
+    alone
+        .map(String::into_bytes)
+        .into_iter()
+        .chain(within_base64(sent, &STANDARD_NO_PAD))
+        .chain(within_base64(sent, &URL_SAFE_NO_PAD))
+}
+
+/// The base64 characters that depend only on `value`, for each of the three ways in which it can lie in a longer text.
+fn within_base64(value: &[u8], engine: &impl Engine) -> [Vec<u8>; 3] {
+    [(0, 0), (1, 2), (2, 3)].map(|(offset, shared_with_before)| {
+        let bytes = [&[0; 2][..offset], value].concat();
+        let wholly_known = bytes.len() * 8 / 6;
+        engine.encode(bytes)[shared_with_before..wholly_known].into()
+    })
+}
