@@ -13,6 +13,7 @@ mod addresses;
 mod calls;
 mod common;
 mod credentials;
+mod denials;
 mod dns;
 mod echoes;
 mod failures;

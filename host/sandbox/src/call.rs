@@ -17,7 +17,7 @@ use crate::{
     binding::Binding,
     exports::{Arguments, Exports, Returned},
     guard::Budget,
-    log::{CallLog, quoted},
+    log::{CallLog, one_line, quoted},
     meter::{Ended, metered},
     plugin::Inner,
     state::State,
@@ -300,7 +300,7 @@ fn ended(inner: &Inner, at: CallSite, state: &State, error: &wasmtime::Error) ->
         _ => error.root_cause().to_string(),
     };
     let reason = match state.log.last_words() {
-        Some(words) => format!("{cause}; last output: {words}"),
+        Some(words) => format!("{cause}; last output: {}", quoted(&words)),
         None => cause,
     };
     CallError::Trap { at, reason }
@@ -314,7 +314,7 @@ fn settle(inner: &Inner, at: &CallSite, error: Option<&CallError>) {
     match error {
         Some(error) if error.counts_against_plugin() => {
             tracing::warn!(plugin = at.plugin, binding = at.binding, %error, "plugin call ended");
-            let text = quoted(&error.to_string());
+            let text = one_line(&error.to_string());
             inner.sandbox.journal.add(at, "error", &text);
             inner.failures.add(at, text.clone());
             let open = inner.breakers.failed(at, Instant::now(), text);

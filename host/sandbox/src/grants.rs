@@ -6,10 +6,10 @@ use std::{collections::BTreeMap, fmt, net::IpAddr, num::NonZeroU32, str::FromStr
 
 use schemars::JsonSchema;
 use secrecy::SecretString;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use url::{Host, Url};
 
-use crate::server::DnsServer;
+use crate::{host_name, server::DnsServer};
 
 /// The grants of one binding (a plugin with settings and credentials).
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -90,6 +90,16 @@ pub struct HostGrantError {
 }
 
 impl HostGrant {
+    /// Reads a stored list of grants. Earlier releases have stored some whose hosts are no DNS names. No request goes
+    /// to such a host, so they are left out.
+    ///
+    /// # Errors
+    /// If it is no list of texts and objects.
+    pub fn stored<'de, D: Deserializer<'de>>(list: D) -> Result<Vec<Self>, D::Error> {
+        let given = Vec::<Given>::deserialize(list)?.into_iter();
+        Ok(given.filter_map(|it| it.try_into().ok()).collect())
+    }
+
     /// Whether this grant covers a request to `url`. Only scheme, host and port count.
     pub fn covers(&self, url: &Url) -> bool {
         let (Some(host), Some(port)) = (url.host(), url.port_or_known_default()) else {
@@ -131,6 +141,7 @@ impl Scheme {
         let url = Url::parse(&format!("{}://{text}", self.as_str()))
             .map_err(|error| error.to_string())?;
         let host = url.host().ok_or("it names no host")?.to_owned();
+        host_name::check(&host)?;
         let port = url.port_or_known_default().ok_or("it names no port")?;
         Ok((host, port))
     }
@@ -212,7 +223,7 @@ impl TryFrom<Given> for HostGrant {
         }
         let rest = rest.strip_suffix('/').unwrap_or(rest);
         if rest.contains(['/', '?', '#', '@', '\\', '\'', '"'])
-            || rest.contains(char::is_whitespace)
+            || rest.contains(|c: char| c.is_whitespace() || c.is_control())
         {
             return Err(fail("it has more than a host and a port"));
         }
@@ -351,6 +362,13 @@ mod tests {
             .unwrap_err()
             .to_string();
         assert!(error.contains("a host grant is a text"), "{error}");
+    }
+
+    #[test]
+    fn a_stored_list_opens_although_it_has_what_is_no_host() {
+        let stored = serde_json::json!(["api.test;id", "my_container:8081"]);
+        let grants = HostGrant::stored(stored).unwrap();
+        assert_eq!(grants, ["my_container:8081".parse().unwrap()]);
     }
 
     #[test]

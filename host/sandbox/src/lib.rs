@@ -30,6 +30,7 @@ mod exports;
 mod failures;
 mod grants;
 mod guard;
+mod host_name;
 mod inspect;
 mod kind;
 mod legacy;

@@ -172,9 +172,24 @@ pub(crate) fn shortened(text: &str, most: usize) -> String {
     }
 }
 
-/// A plugin's text, fit for an error or a log line.
-pub(crate) fn quoted(text: &str) -> String {
+/// A text of the host's own, fit for an error or a log line.
+pub(crate) fn one_line(text: &str) -> String {
     printable(&shortened(text, 4_000))
+}
+
+/// A plugin's text, fit for an error or a log line. It ends where it begins to look like the command of a denial,
+/// because operators paste those. The host adds the denials that it has recorded.
+pub(crate) fn quoted(text: &str) -> String {
+    const COMMAND: [&str; 2] = ["tograntit", "portolandnsproviders"];
+    let text = one_line(text);
+    // Only letters are compared, so that no kind of space or invisible character gets it past.
+    let letters = text.char_indices().filter(|(_, c)| c.is_ascii_alphabetic());
+    let (places, letters): (Vec<usize>, String) =
+        letters.map(|(at, c)| (at, c.to_ascii_lowercase())).unzip();
+    match COMMAND.iter().filter_map(|it| letters.find(it)).min() {
+        Some(first) => format!("{}…", &text[..places[first]]),
+        None => text,
+    }
 }
 
 /// A plugin's stdout or stderr.

@@ -4,6 +4,8 @@ use std::{fmt, str::FromStr};
 
 use url::Host;
 
+use crate::host_name;
+
 /// The default port of DNS.
 const USUAL_PORT: u16 = 53;
 
@@ -27,7 +29,9 @@ impl FromStr for DnsServer {
             }
             _ => (text, USUAL_PORT),
         };
-        let host = match Host::parse(host).map_err(|error| error.to_string())? {
+        let host = Host::parse(host).map_err(|error| error.to_string())?;
+        host_name::check(&host)?;
+        let host = match host {
             Host::Domain(name) => {
                 let name = name.strip_suffix('.').unwrap_or(&name);
                 Host::Domain(name.to_ascii_lowercase())

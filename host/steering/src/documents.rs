@@ -31,6 +31,7 @@ pub struct Binding {
     /// A JSON object.
     pub settings: Map<String, Value>,
     /// The hosts to which the plugin may send requests.
+    #[serde(deserialize_with = "HostGrant::stored")]
     pub hosts: Vec<HostGrant>,
     /// The zones that it serves.
     pub zones: Vec<ZoneName>,

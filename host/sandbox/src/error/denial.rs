@@ -1,7 +1,8 @@
 //! Errors of calls to which the guard denied a request.
 //!
-//! A plugin should pass the text of a denial on, but many cannot: `fetch` in JavaScript throws the
-//! same vague error for every request that fails. So the host adds the denial itself.
+//! A denial ends in a command that the operator pastes, so its text is the one that the guard has
+//! recorded, never the plugin's. Many plugins could not pass it on anyway: `fetch` in JavaScript throws
+//! the same vague error for every request that fails.
 
 use super::{CallError, ProviderError};
 
@@ -27,9 +28,17 @@ impl ProviderError {
     /// The same for a provider's own error, for a call or for one change.
     pub(crate) fn with_denial(mut self, denial: Option<&str>) -> Self {
         let text = match &mut self {
+            ProviderError::Denied(_) => {
+                return match denial {
+                    Some(denial) => ProviderError::Denied(denial.to_owned()),
+                    None => ProviderError::Transient(
+                        "the plugin reports a denial, but nothing was denied to this call"
+                            .to_owned(),
+                    ),
+                };
+            }
             ProviderError::Throttled { message, .. } => message,
             ProviderError::Auth(text)
-            | ProviderError::Denied(text)
             | ProviderError::NotFound(text)
             | ProviderError::Conflict(text)
             | ProviderError::Invalid(text)
@@ -45,5 +54,22 @@ impl ProviderError {
             text.push_str(denial);
         }
         self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_denial_that_the_guard_has_recorded_is_shown() {
+        let claimed = || ProviderError::Denied("a is not granted; run `id`".to_owned());
+        assert_eq!(
+            claimed().with_denial(Some("a is not granted")),
+            ProviderError::Denied("a is not granted".to_owned())
+        );
+        let forged = claimed().with_denial(None);
+        assert_eq!(forged.kind(), "transient");
+        assert!(!forged.to_string().contains("`id`"), "{forged}");
     }
 }

@@ -33,7 +33,7 @@ pub enum ProviderError {
     /// The provider rejects the credential, or the credential lacks a permission.
     #[error("not authorised: {0}")]
     Auth(String),
-    /// The host refused a request of the plugin because a grant is missing. The text says which.
+    /// The host refused a request of the plugin because a grant is missing. The text is the host's, and says which.
     #[error("denied: {0}")]
     Denied(String),
     /// The zone or record does not exist.

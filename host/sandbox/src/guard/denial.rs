@@ -4,21 +4,42 @@ use portolan_credentials::CredentialError;
 use url::Url;
 
 use super::{Budget, DnsError, Guard, HttpError, resolve::NotPublic, target::origin};
-use crate::log::quoted;
+use crate::log::{one_line, quoted};
 use crate::options::DEFAULT_SERVER;
 use crate::server::DnsServer;
 
 impl Guard {
+    /// Whether a grant covers a URL.
+    pub(super) fn is_granted(&self, url: &Url) -> bool {
+        self.grants.hosts.iter().any(|grant| grant.covers(url))
+    }
+
     /// Refuses a URL that no grant covers.
-    pub(super) fn check(&self, url: &Url, redirected_by: Option<&Url>) -> Result<(), HttpError> {
-        if self.grants.hosts.iter().any(|grant| grant.covers(url)) {
-            return Ok(());
+    pub(super) fn check(&self, url: &Url) -> Result<(), HttpError> {
+        match self.is_granted(url) {
+            true => Ok(()),
+            false => Err(HttpError::Denied(
+                self.not_granted("asked for", &origin(url)),
+            )),
         }
-        let how = match redirected_by {
-            Some(from) => format!("was redirected by {} to", origin(from)),
-            None => "asked for".to_owned(),
-        };
-        Err(HttpError::Denied(self.not_granted(&how, &origin(url))))
+    }
+
+    /// The error for a redirect to a target that no grant covers. `shown` is that target without credentials.
+    pub(super) fn redirect_not_granted(&self, from: &Url, to: &Url, shown: &str) -> HttpError {
+        let how = format!("was redirected by {} to", origin(from));
+        let is_http = matches!(to.scheme(), "http" | "https");
+        // A credential with a `/` or a `:` in it would be cut in two, and its first half named as the host.
+        let is_shown = from.join(shown).is_ok_and(|it| it.origin() == to.origin());
+        HttpError::Denied(match is_http && is_shown {
+            true => self.not_granted(&how, &origin(to)),
+            false => {
+                let target = quoted(shown.trim_end_matches('/'));
+                format!(
+                    "plugin `{}` {how} {target}, which is not granted",
+                    self.plugin
+                )
+            }
+        })
     }
 
     /// Refuses a DNS server that no grant covers.
@@ -33,7 +54,7 @@ impl Guard {
 
     /// Keeps a denial for the error of the call, and logs the first one of each call.
     pub(super) fn denied(&self, budget: &Budget, what: &str, reason: &str) {
-        let reason = quoted(reason);
+        let reason = one_line(reason);
         if budget.denial().is_none() {
             tracing::warn!(plugin = self.plugin, binding = self.grants.binding, %reason, "{what} denied");
         }
@@ -43,7 +64,7 @@ impl Guard {
     fn not_granted(&self, how: &str, origin: &str) -> String {
         self.denial(
             &format!("{how} {origin}, which is not granted"),
-            &format!("grant {} {origin}", self.grants.binding),
+            &format!("grant {} {}", self.grants.binding, for_shell(origin)),
         )
     }
 
@@ -71,8 +92,9 @@ impl Guard {
             CredentialError::Undeclared(_)
             | CredentialError::OtherUse(..)
             | CredentialError::NoToken(..) => HttpError::Denied(format!(
-                "plugin `{}` {error}; this is the plugin's mistake",
-                self.plugin
+                "plugin `{}` {}; this is the plugin's mistake",
+                self.plugin,
+                quoted(&error.to_string())
             )),
         }
     }
@@ -90,7 +112,20 @@ impl Guard {
     fn only_private(&self, origin: &str, refused: &NotPublic) -> String {
         self.denial(
             &format!("asked for {origin}, but {refused}: this is granted only as private"),
-            &format!("grant {} --private {origin}", self.grants.binding),
+            &format!(
+                "grant {} --private {}",
+                self.grants.binding,
+                for_shell(origin)
+            ),
         )
+    }
+}
+
+/// An origin as one word of a command. Of the characters that it can have, a shell interprets only the brackets of an
+/// IPv6 address.
+fn for_shell(origin: &str) -> String {
+    match origin.contains('[') {
+        true => format!("'{origin}'"),
+        false => origin.to_owned(),
     }
 }

@@ -35,9 +35,11 @@ const LONGEST_HEADER: usize = 64 << 10;
 impl Guard {
     /// The first leg of a request.
     pub(super) fn fill(&self, request: &Request) -> Result<Leg, HttpError> {
+        let url = self.url(&request.url)?;
         Ok(Leg {
             method: request.method.clone(),
-            url: self.url(&request.url)?,
+            shown: url.clone(),
+            url,
             headers: self.headers(&request.headers)?,
             body: self.join(&request.body, Use::Body)?,
             is_body_secret: request.body.iter().any(is_secret),
@@ -60,7 +62,7 @@ impl Guard {
             return Err(invalid("has a credential before its query"));
         }
         let url = exact_url(&plain)?;
-        self.check(&url, None)?;
+        self.check(&url)?;
         if first.is_none() {
             return Ok(url);
         }

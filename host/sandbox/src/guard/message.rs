@@ -71,6 +71,8 @@ impl Response {
 pub(super) struct Leg {
     pub(super) method: Method,
     pub(super) url: Url,
+    /// The URL for errors: credentials in the target of a redirect are masked before it is parsed.
+    pub(super) shown: Url,
     pub(super) headers: Vec<Header>,
     pub(super) body: Bytes,
     /// The body contains a credential, so it is sent only to the original origin.
@@ -87,7 +89,7 @@ pub(super) struct Header {
 impl Leg {
     /// The URL without its query, which may have a credential.
     pub(super) fn target(&self) -> &str {
-        &self.url[..Position::AfterPath]
+        &self.shown[..Position::AfterPath]
     }
 
     /// The approximate size on the wire, in bytes.

@@ -1,9 +1,15 @@
 //! Redirects: their targets, and the headers that are sent along.
 
+use std::fmt::Display;
+
 use bytes::Bytes;
 use http::{Method, StatusCode, header::CONTENT_TYPE};
 
-use super::{Guard, HttpError, message::Leg, target::origin};
+use super::{
+    Guard, HttpError,
+    message::Leg,
+    target::{check_host, origin},
+};
 
 impl Guard {
     /// The next leg after a redirect, checked like the first one.
@@ -13,13 +19,19 @@ impl Guard {
         status: StatusCode,
         location: &str,
     ) -> Result<Leg, HttpError> {
-        let url = leg.url.join(location).map_err(|error| {
+        let masked = self.credentials.mask().text(location);
+        let unusable = |reason: &dyn Display| {
             let from = origin(&leg.url);
             HttpError::Interrupted(format!(
-                "{from} redirects to `{location}`, which is not a URL: {error}"
+                "{from} redirects to `{masked}`, which is not a URL: {reason}"
             ))
-        })?;
-        self.check(&url, Some(&leg.url))?;
+        };
+        let url = leg.url.join(location).map_err(|error| unusable(&error))?;
+        check_host(&url).map_err(|reason| unusable(&reason))?;
+        if !self.is_granted(&url) {
+            return Err(self.redirect_not_granted(&leg.url, &url, &masked));
+        }
+        let shown = leg.shown.join(&masked).unwrap_or(leg.shown);
         let mut headers = leg.headers;
         let is_elsewhere = url.origin() != leg.url.origin();
         if is_elsewhere {
@@ -35,6 +47,7 @@ impl Guard {
             return Ok(Leg {
                 method: Method::GET,
                 url,
+                shown,
                 headers,
                 body: Bytes::new(),
                 is_body_secret: false,
@@ -49,6 +62,7 @@ impl Guard {
         }
         Ok(Leg {
             url,
+            shown,
             headers,
             ..leg
         })

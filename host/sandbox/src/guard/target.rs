@@ -3,10 +3,16 @@
 use url::Url;
 
 use super::HttpError;
+use crate::host_name;
 
 /// Scheme, host and port, in the form of a grant.
 pub(super) fn origin(url: &Url) -> String {
     url.origin().ascii_serialization()
+}
+
+/// Refuses a URL whose host is neither a DNS name nor an address.
+pub(super) fn check_host(url: &Url) -> Result<(), &'static str> {
+    url.host().as_ref().map_or(Ok(()), host_name::check)
 }
 
 /// Parses a URL that must already be in the form in which it is sent. Signatures cover that form,
@@ -18,6 +24,7 @@ pub(super) fn exact_url(text: &str) -> Result<Url, HttpError> {
     if !matches!(url.scheme(), "http" | "https") {
         return Err(invalid("is neither http nor https"));
     }
+    check_host(&url).map_err(|reason| invalid(&format!("is malformed: {reason}")))?;
     if !url.username().is_empty() || url.password().is_some() {
         return Err(invalid(
             "carries a user name or password: use a header and a credential",

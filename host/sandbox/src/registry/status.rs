@@ -80,6 +80,7 @@ pub enum PluginState {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Asks {
     /// The hosts.
+    #[serde(deserialize_with = "HostGrant::stored")]
     pub hosts: Vec<HostGrant>,
     /// The credentials.
     pub credentials: Vec<CredentialAsk>,

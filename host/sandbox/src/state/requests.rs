@@ -7,7 +7,8 @@ use wasmtime_wasi_http::{Error as WasiHttpError, RequestOptions, WasiBody, WasiH
 
 use super::{Outgoing, State, credentials::parts};
 use crate::{
-    guard::{HttpError, Request, Response},
+    guard::{Budget, HttpError, Request, Response},
+    log::quoted,
     wit::portolan::plugin::http as wit_http,
 };
 
@@ -108,7 +109,7 @@ impl WasiHttpHooks for Outgoing {
             let body = Limited::new(body, budget.sendable())
                 .collect()
                 .await
-                .map_err(|error| refused(format!("the request's body: {error}")))?
+                .map_err(|error| refused(&budget, format!("the request's body: {error}")))?
                 .to_bytes();
             let headers = parts
                 .headers
@@ -116,7 +117,7 @@ impl WasiHttpHooks for Outgoing {
                 .filter(|(name, _)| **name != http::header::CONTENT_LENGTH)
                 .map(|(name, value)| (name.as_str(), value.as_bytes()));
             let request = Request::plain(parts.method, parts.uri.to_string(), headers, body.into());
-            let request = request.map_err(|error| refused(error.to_string()))?;
+            let request = request.map_err(|error| refused(&budget, error.to_string()))?;
             let response =
                 binding
                     .guard
@@ -126,9 +127,8 @@ impl WasiHttpHooks for Outgoing {
                         HttpError::NotSent(_) => WasiHttpError::DestinationUnavailable,
                         HttpError::Interrupted(_) => WasiHttpError::ConnectionTerminated,
                         // Only this error carries a text, and the operator needs that text.
-                        HttpError::Denied(text)
-                        | HttpError::Invalid(text)
-                        | HttpError::Limit(text) => refused(text),
+                        HttpError::Denied(text) => WasiHttpError::InternalError(Some(text)),
+                        HttpError::Invalid(text) | HttpError::Limit(text) => refused(&budget, text),
                     })?;
             let nothing_left: Box<dyn Future<Output = Result<(), WasiHttpError>> + Send> =
                 Box::new(async { Ok(()) });
@@ -137,7 +137,9 @@ impl WasiHttpHooks for Outgoing {
     }
 }
 
-fn refused(text: String) -> WasiHttpError {
+/// The plugin cannot tell this from a denial, so it is recorded as one.
+fn refused(budget: &Budget, text: String) -> WasiHttpError {
+    budget.deny(&quoted(&text));
     WasiHttpError::InternalError(Some(text))
 }
 
