@@ -1,5 +1,7 @@
 //! What the stories about DNS have in common: a group with plugins, and its DNS API.
 
+mod endless_list;
+
 use std::path::Path;
 
 use portolan_tests::{Client, Cluster, Reply, Setup, eventually};

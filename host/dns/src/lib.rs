@@ -6,7 +6,7 @@
 //! * `provider`: the port, [`DnsProvider`]; `account`: what connects it.
 //! * [`single_records`]: the port on top of a service that has no record sets.
 //! * `observe`, `normalize`: reading a whole zone, and asking how desired sets will read back, through the
-//!   port.
+//!   port. `read_budget`: the memory that a read may take.
 //! * `plan` → `decide`: the desired, owned and existing record sets, and what has to change (pure). `finger`
 //!   looks up their keys in order.
 //! * [`ownership`]: recording which record sets are owned (pure).
@@ -27,6 +27,7 @@ mod observe;
 pub mod ownership;
 mod plan;
 mod provider;
+mod read_budget;
 mod record;
 pub mod single_records;
 pub mod suite;
@@ -46,7 +47,7 @@ pub use names::{
     BindingName, DomainName, LineCode, RecordType, ServiceName, SetId, SiteCode, Ttl, ZoneName,
 };
 pub use normalize::normalize;
-pub use observe::{Observation, all_zones, observe};
+pub use observe::{Observation, all_zones, observe, observe_names};
 pub use plan::{
     Action, ActionKind, Normalized, Owned, Ownership, Plan, Refusal, Situation, Wanted,
 };

@@ -1,15 +1,13 @@
 //! Reading a whole zone, page by page, through the port.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use crate::names::{DomainName, ZoneName};
 use crate::provider::{DnsProvider, ProviderError, Zone};
+use crate::read_budget::{ReadBudget, allocation, set_in_map, slot, text_in_set};
 use crate::record::{RecordKey, RecordSet};
 use crate::tally::Tally;
-
-/// The memory that one zone may take: enough for some two million record sets.
-const MAX_BYTES: usize = 1 << 30;
 
 /// The record sets that exist in a zone: always all of them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,9 +30,45 @@ pub async fn observe(
     name: Option<&DomainName>,
     max_pages: usize,
 ) -> Result<Observation, ProviderError> {
+    let mut budget = ReadBudget::of(provider);
+    read_pages(provider, zone, name, max_pages, &mut budget).await
+}
+
+/// Reads some names of a zone, one after another. Together they take no more memory than a zone may.
+///
+/// # Errors
+/// As [`observe`].
+pub async fn observe_names(
+    provider: &dyn DnsProvider,
+    zone: &ZoneName,
+    names: &BTreeSet<DomainName>,
+    max_pages: usize,
+) -> Result<Observation, ProviderError> {
+    let mut budget = ReadBudget::of(provider).half();
+    let (mut sets, mut foreign) = (Vec::new(), 0);
+    for name in names {
+        let observed = read_pages(provider, zone, Some(name), max_pages, &mut budget).await?;
+        sets.extend(observed.sets);
+        foreign += observed.foreign;
+    }
+    Ok(Observation {
+        // Made at once from what is in order already, a map costs the least.
+        sets: sets.into_iter().collect(),
+        foreign,
+        ..Observation::default()
+    })
+}
+
+async fn read_pages(
+    provider: &dyn DnsProvider,
+    zone: &ZoneName,
+    name: Option<&DomainName>,
+    max_pages: usize,
+    budget: &mut ReadBudget,
+) -> Result<Observation, ProviderError> {
     let broken = |what: String| Err(ProviderError::Transient(format!("{zone}: {what}")));
     let mut observation = Observation::default();
-    let (mut tally, mut bytes) = (Tally::default(), 0);
+    let mut tally = Tally::default();
     let mut cursors = HashSet::new();
     let mut cursor: Option<String> = None;
     for _ in 0..max_pages {
@@ -46,10 +80,9 @@ pub async fn observe(
         ) {
             return broken(format!("the list {reason}"));
         }
-        bytes +=
-            page.sets.iter().map(size).sum::<usize>() + page.next.as_ref().map_or(0, String::len);
-        if bytes > MAX_BYTES {
-            return broken(format!("the list has more than {} MiB", MAX_BYTES >> 20));
+        let bytes = page.sets.iter().map(set_in_map).sum::<usize>();
+        if let Err(reason) = budget.spend(bytes + page.next.as_deref().map_or(0, text_in_set)) {
+            return broken(format!("the list {reason}"));
         }
         observation.foreign += page.foreign;
         for set in page.sets {
@@ -81,7 +114,8 @@ pub async fn observe(
             None => return Ok(observation),
             Some(next) if !cursors.insert(next.clone()) => {
                 return broken(format!(
-                    "the provider's pages go in a circle (cursor {next:?})"
+                    "the provider's pages go in a circle (cursor {:?})",
+                    next.chars().take(100).collect::<String>()
                 ));
             }
             next => cursor = next,
@@ -92,20 +126,6 @@ pub async fn observe(
     ))
 }
 
-/// About how much memory a set takes in an observation, which has its key twice.
-fn size(set: &RecordSet) -> usize {
-    let values = set
-        .data
-        .values
-        .iter()
-        .map(|it| size_of_val(it) + it.content.len());
-    let texts = [&set.handle, &set.extras]
-        .into_iter()
-        .chain(&set.comment)
-        .map(String::len);
-    2 * (size_of_val(set) + set.key.name.as_str().len()) + values.chain(texts).sum::<usize>()
-}
-
 /// Reads all pages of an account's zones.
 ///
 /// # Errors
@@ -114,18 +134,21 @@ pub async fn all_zones(
     provider: &dyn DnsProvider,
     max_pages: usize,
 ) -> Result<Vec<Zone>, ProviderError> {
-    const MOST: usize = 1_000_000;
+    let broken = |reason| ProviderError::Transient(format!("the list of zones {reason}"));
+    let mut budget = ReadBudget::of(provider);
     let (mut zones, mut cursor) = (Vec::new(), None);
     for _ in 0..max_pages {
         let page = provider.zones(cursor.as_deref()).await?;
+        let size = |zone: &Zone| slot::<Zone>() + allocation(zone.name.as_str().len());
+        let bytes = page.zones.iter().map(size).sum();
+        budget.spend(bytes).map_err(broken)?;
         zones.extend(page.zones);
         match page.next {
             None => return Ok(zones),
-            Some(_) if zones.len() > MOST => break,
             next => cursor = next,
         }
     }
-    Err(ProviderError::Transient(format!(
-        "the list of zones has more than {MOST} zones or {max_pages} pages (`max_pages`)"
+    Err(broken(format!(
+        "has more than {max_pages} pages (`max_pages`)"
     )))
 }

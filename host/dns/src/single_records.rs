@@ -24,6 +24,7 @@ use crate::provider::{
     Caps, Change, DnsProvider, Features, Line, Outcome, PerItem, ProviderError, RecordPage, Zone,
     ZonePage,
 };
+use crate::read_budget::ReadBudget;
 use crate::record::{RecordData, RecordSet, RecordValue};
 
 /// The most values of a set. Each one is a request.
@@ -62,7 +63,12 @@ impl<S: RecordService> RecordSets<S> {
         zone: &ZoneName,
         name: Option<&DomainName>,
     ) -> Result<Listed, ProviderError> {
-        list(&self.service, self.description().await?, zone, name).await
+        let mut budget = match name {
+            None => ReadBudget::remote(),
+            Some(_) => ReadBudget::remote().half(),
+        };
+        let description = self.description().await?;
+        list(&self.service, description, zone, name, &mut budget).await
     }
 
     /// The records at the names of these changes, and perhaps others.
@@ -76,8 +82,9 @@ impl<S: RecordService> RecordSets<S> {
             return self.list(zone, None).await;
         }
         let mut all = Listed::default();
+        let (description, mut budget) = (self.description().await?, ReadBudget::remote());
         for name in names {
-            let listed = self.list(zone, Some(name)).await?;
+            let listed = list(&self.service, description, zone, Some(name), &mut budget).await?;
             all.records.extend(listed.records);
         }
         Ok(all)
@@ -183,9 +190,12 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
     ) -> Result<RecordPage, ProviderError> {
         let caps = self.describe().await?;
         let listed = self.list(zone, name).await?;
-        let sets = listed.records.values().filter_map(|it| set_of(it));
+        let mut sets = Vec::with_capacity(listed.records.len());
+        // The records are freed as they become sets.
+        let all = listed.records.into_values().filter_map(|it| set_of(&it));
+        sets.extend(all.filter(|set| caps.holds(&set.key.rtype)));
         Ok(RecordPage {
-            sets: sets.filter(|set| caps.holds(&set.key.rtype)).collect(),
+            sets,
             foreign: listed.foreign,
             total: None,
             next: None,

@@ -35,7 +35,7 @@
 //! * `alarm`: reports to webhooks what is wrong.
 //!
 //! How providers are called: `plugin_providers` connects plugins, `provider_calls` measures each call, and
-//! each binding has a `binding_queue` that limits the rate.
+//! each binding has a `binding_queue` that limits the rate. `binding_watch` ends a call with its binding.
 
 #![forbid(unsafe_code)]
 
@@ -43,6 +43,7 @@ mod addresses;
 mod alarm;
 mod ask_members;
 mod binding_queue;
+mod binding_watch;
 mod bindings;
 mod books;
 mod checks;

@@ -19,6 +19,8 @@ pub struct SteeringOptions {
     pub zones_at_once: usize,
     /// After this many pages, reading a zone is given up as endless.
     pub max_pages: usize,
+    /// After this time, too. It also limits a call that writes, which may read the zone first. Milliseconds.
+    pub read_ms: u64,
     /// The pause after a first failure. It doubles with each further one. Milliseconds.
     pub backoff_min_ms: u64,
     /// The longest pause. Milliseconds.
@@ -54,6 +56,7 @@ impl Default for SteeringOptions {
             calls_per_second: 10,
             zones_at_once: 4,
             max_pages: 1_000,
+            read_ms: 300_000,
             backoff_min_ms: 1_000,
             backoff_max_ms: 60_000,
             judge_interval_ms: 500,

@@ -1,17 +1,20 @@
-//! Calls of a provider, at the rate of its queue, with metrics.
+//! Calls of a provider, at the rate of its queue, within a deadline, with metrics.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use portolan_dns::{
-    BindingName, Caps, Change, DnsProvider, DomainName, Line, Outcome, PerItem, ProviderError,
-    RecordPage, RecordSet, ZoneName, ZonePage,
+    BindingName, Caps, Change, DnsProvider, DomainName, Line, Observation, Outcome, PerItem,
+    ProviderError, RecordPage, RecordSet, ZoneName, ZonePage, observe, observe_names,
 };
+use tokio::time::timeout;
 
 use crate::binding_queue::BindingQueue;
+use crate::binding_watch::BindingWatch;
 use crate::error::SteeringError;
 use crate::meter::Meter;
+use crate::scope::Scope;
 
 /// Wraps the provider of a binding.
 pub(crate) struct ProviderCalls {
@@ -19,6 +22,11 @@ pub(crate) struct ProviderCalls {
     pub(crate) binding: BindingName,
     pub(crate) queue: Arc<BindingQueue>,
     pub(crate) meter: Arc<Meter>,
+    /// The revision of the binding that the provider is connected for.
+    pub(crate) watch: BindingWatch,
+    pub(crate) max_pages: usize,
+    /// How long one read may take, with all its pages.
+    pub(crate) deadline: Duration,
 }
 
 impl ProviderCalls {
@@ -29,6 +37,32 @@ impl ProviderCalls {
             call,
             error,
         }
+    }
+
+    /// Reads a zone, or some of its names.
+    pub(crate) async fn observe(
+        &self,
+        zone: &ZoneName,
+        scope: &Scope,
+    ) -> Result<Observation, ProviderError> {
+        let pages = self.max_pages;
+        match scope {
+            Scope::Zone => self.in_time(observe(self, zone, None, pages)).await,
+            Scope::Names(names) => self.in_time(observe_names(self, zone, names, pages)).await,
+        }
+    }
+
+    /// Ends a read at its deadline. The sandbox limits each page, but not how long their number keeps us.
+    pub(crate) async fn in_time<T>(
+        &self,
+        read: impl Future<Output = Result<T, ProviderError>>,
+    ) -> Result<T, ProviderError> {
+        let read = timeout(self.deadline, read).await;
+        read.unwrap_or_else(|_| Err(ProviderError::Transient(self.overdue())))
+    }
+
+    fn overdue(&self) -> String {
+        format!("not done within {:?} (`steering.read_ms`)", self.deadline)
     }
 
     async fn measured<T>(
@@ -105,7 +139,16 @@ impl DnsProvider for ProviderCalls {
         zone: &ZoneName,
         changes: &[Change],
     ) -> Result<PerItem<Outcome>, ProviderError> {
-        self.measured("apply", self.provider.apply(zone, changes))
-            .await
+        // A provider of single records first reads the zone, page by page.
+        let bounded = async {
+            let applying = timeout(self.deadline, self.provider.apply(zone, changes));
+            let reason = match self.watch.unless_changed(applying).await {
+                Some(Ok(results)) => return results,
+                Some(Err(_)) => self.overdue(),
+                None => "the provider was changed or deleted meanwhile".to_owned(),
+            };
+            Err(ProviderError::UnknownOutcome(reason))
+        };
+        self.measured("apply", bounded).await
     }
 }

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use portolan_consensus::{Consistency, Revision, Space, Txn, now_ms};
 use portolan_dns::{
-    BindingName, Caps, DnsProvider, DomainName, Observation, Ownership, Plan, ProviderError,
-    Refusal, ServiceName, Situation, ZoneName, decide, normalize, observe,
+    BindingName, Caps, DnsProvider, DomainName, Observation, Ownership, Plan, Refusal, ServiceName,
+    Situation, ZoneName, decide, normalize,
 };
 use portolan_lines::{Composed, Served, Target, compose};
 use tokio::task::JoinError;
 
+use crate::binding_watch::BindingWatch;
 use crate::books::Books;
 use crate::documents::{
     Binding, OwnedSets, Place, ServicesAt, WantedSets, ZoneRecords, ZoneServices,
@@ -109,15 +110,32 @@ impl Steering {
         scope: Scope,
         consistency: Consistency,
     ) -> Result<Survey, SteeringError> {
-        let (name, binding) = self.binding_of(zone, consistency).await?;
-        if scope == Scope::Zone {
+        loop {
+            let (name, binding) = self.binding_of(zone, consistency).await?;
+            let watch = BindingWatch::new(&self.member, &name, binding.modified);
+            // What is read with a binding that has changed is of no use: begin again, if there still is one.
+            let survey = Box::pin(self.survey_with(zone, &scope, name, &binding));
+            if let Some(survey) = watch.unless_changed(survey).await {
+                return survey;
+            }
+        }
+    }
+
+    async fn survey_with(
+        &self,
+        zone: &ZoneName,
+        scope: &Scope,
+        name: BindingName,
+        binding: &Stored<Binding>,
+    ) -> Result<Survey, SteeringError> {
+        if *scope == Scope::Zone {
             self.check_wanted(zone).await?;
         }
         // Everything read from here on is at least as new as the binding.
         let consistency = Consistency::Stale;
-        let records = self.pieces::<WantedSets>(zone, &scope, consistency).await?;
-        let services = self.pieces::<ServicesAt>(zone, &scope, consistency).await?;
-        let owned = self.pieces::<OwnedSets>(zone, &scope, consistency).await?;
+        let records = self.pieces::<WantedSets>(zone, scope, consistency).await?;
+        let services = self.pieces::<ServicesAt>(zone, scope, consistency).await?;
+        let owned = self.pieces::<OwnedSets>(zone, scope, consistency).await?;
 
         let place = Place {
             binding: name.clone(),
@@ -137,7 +155,7 @@ impl Steering {
         let owned = owned.into_documents().flat_map(|piece| piece.at(&place));
         let owned: Ownership = owned.collect();
 
-        let provider = self.connect(&name, &binding)?;
+        let provider = self.connect(&name, binding)?;
         let failed = |call| {
             let provider = &provider;
             move |error| provider.failed(call, error)
@@ -158,11 +176,12 @@ impl Steering {
         let leave = self.leave_to_move(zone).await;
         wanted.retain(|wanted| !leave.held.contains_key(&wanted.key));
         kept.extend(leave.held.clone());
-        let read = || observe_scope(&provider, zone, &scope, self.options.max_pages);
+        let read = || provider.observe(zone, scope);
         let mut observed = read().await.map_err(failed("read"))?;
         // A failed read that a service or a plugin reports as an empty list looks the same. Believing it would
         // create every set again, and forget those that are to be deleted.
         if has_lost_all(&owned, &observed) {
+            drop(observed);
             observed = read().await.map_err(failed("read"))?;
         }
         let normalized = normalize(&provider, zone, &caps, &wanted, &observed)
@@ -276,12 +295,14 @@ impl Steering {
                 provider
             }
         };
-        let (binding, meter) = (name.clone(), Arc::clone(&self.meter));
         Ok(ProviderCalls {
             provider,
-            binding,
+            binding: name.clone(),
             queue,
-            meter,
+            meter: Arc::clone(&self.meter),
+            watch: BindingWatch::new(&self.member, name, binding.modified),
+            max_pages: self.options.max_pages,
+            deadline: Duration::from_millis(self.options.read_ms),
         })
     }
 
@@ -335,28 +356,4 @@ impl Steering {
 fn has_lost_all(owned: &Ownership, observed: &Observation) -> bool {
     owned.values().any(|set| set.last.is_some())
         && !owned.keys().any(|key| observed.sets.contains_key(key))
-}
-
-/// Reads the whole zone, or only some names, one after another.
-async fn observe_scope(
-    provider: &dyn DnsProvider,
-    zone: &ZoneName,
-    scope: &Scope,
-    max_pages: usize,
-) -> Result<Observation, ProviderError> {
-    let Scope::Names(names) = scope else {
-        return observe(provider, zone, None, max_pages).await;
-    };
-    let (mut sets, mut foreign) = (Vec::new(), 0);
-    for name in names {
-        let observed = observe(provider, zone, Some(name), max_pages).await?;
-        sets.extend(observed.sets);
-        foreign += observed.foreign;
-    }
-    Ok(Observation {
-        // Made at once from what is in order already, a map costs the least.
-        sets: sets.into_iter().collect(),
-        foreign,
-        ..Observation::default()
-    })
 }

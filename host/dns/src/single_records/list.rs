@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use super::service::{Description, Record, RecordService};
 use crate::names::{DomainName, ZoneName};
 use crate::provider::ProviderError;
+use crate::read_budget::{ReadBudget, allocation, key_texts, slot, text_in_set};
 use crate::record::{RecordData, RecordKey, RecordSet, RecordValue};
 use crate::tally::Tally;
 
-/// The limits of one list, as the plugins' contract states them.
+/// The limit of one list, as the plugins' contract states it.
 const MAX_PAGES: usize = 10_000;
-const MAX_BYTES: usize = 256 << 20;
 
 /// The records of a zone, or of one name.
 #[derive(Default)]
@@ -27,6 +27,7 @@ pub(super) async fn list(
     description: &Description,
     zone: &ZoneName,
     name: Option<&DomainName>,
+    budget: &mut ReadBudget,
 ) -> Result<Listed, ProviderError> {
     let broken = |reason: &str| {
         Err(ProviderError::Transient(format!(
@@ -36,13 +37,11 @@ pub(super) async fn list(
     let mut listed = Listed::default();
     let mut tally = Tally::default();
     let (mut ids, mut cursors) = (HashSet::new(), HashSet::new());
-    let (mut cursor, mut bytes) = (None, 0);
+    let mut cursor = None;
     for _ in 0..MAX_PAGES {
         let page = service.list(zone, name, cursor.as_deref()).await?;
-        bytes += page.records.iter().map(size).sum::<usize>();
-        bytes += page.next.as_ref().map_or(0, String::len);
-        if bytes > MAX_BYTES {
-            return broken(&format!("has more than {} MiB", MAX_BYTES >> 20));
+        if let Err(reason) = budget.spend(page.next.as_deref().map_or(0, text_in_set)) {
+            return broken(&reason);
         }
         if let Err(reason) = tally.add(
             page.records.len() + page.foreign,
@@ -58,6 +57,9 @@ pub(super) async fn list(
                     "has an id twice: it changed while it was read, or ids are not unique",
                 );
             }
+            if let Err(reason) = budget.spend(text_in_set(&record.id)) {
+                return broken(&reason);
+            }
             if name.is_some_and(|name| *name != record.key.name) {
                 continue;
             }
@@ -65,10 +67,13 @@ pub(super) async fn list(
             if let Ok(content) = description.stored(&record.key.rtype, &record.content) {
                 record.content = content;
             }
-            listed
-                .records
-                .entry(record.key.clone())
-                .or_default()
+            if let Err(reason) = budget.spend(size(&record)) {
+                return broken(&reason);
+            }
+            // Most keys have one record, and a vector that grows by itself begins with room for four.
+            let records = listed.records.entry(record.key.clone());
+            records
+                .or_insert_with(|| Vec::with_capacity(1))
                 .push(record);
         }
         match page.next {
@@ -80,8 +85,16 @@ pub(super) async fn list(
     broken(&format!("has more than {MAX_PAGES} pages"))
 }
 
+/// What a record takes at worst: alone under its key, and with the set that is made of it.
 fn size(record: &Record) -> usize {
-    size_of::<Record>() + record.id.len() + record.key.name.as_str().len() + record.content.len()
+    let listed = slot::<(RecordKey, Vec<Record>)>()
+        + allocation(size_of::<Record>())
+        + allocation(record.id.capacity())
+        + allocation(record.content.capacity());
+    let set = size_of::<RecordSet>()
+        + allocation(size_of::<RecordValue>())
+        + allocation(record.content.len());
+    key_texts(&record.key) + listed + set
 }
 
 /// The records of one key as a set; none without records. If their TTLs differ, the smallest one counts (RFC 2181,
@@ -89,9 +102,11 @@ fn size(record: &Record) -> usize {
 pub(super) fn set_of(records: &[Record]) -> Option<RecordSet> {
     let shortest = records.iter().min_by_key(|record| record.ttl)?;
     let contents: BTreeSet<String> = records.iter().map(|it| it.content.clone()).collect();
+    let mut values = Vec::with_capacity(contents.len());
+    values.extend(contents.into_iter().map(RecordValue::plain));
     let data = RecordData {
         ttl: shortest.ttl,
-        values: contents.into_iter().map(RecordValue::plain).collect(),
+        values,
     };
     Some(RecordSet::wanted(shortest.key.clone(), data))
 }

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::{binding_name, no_binding};
 use crate::error::SteeringError;
+use crate::provider_calls::ProviderCalls;
 use crate::steering::Steering;
 
 /// The zones of an account, compared with those of its binding.
@@ -32,27 +33,45 @@ impl Steering {
         let binding = self.load_binding(&name, Consistency::Linearizable).await?;
         let binding = binding.ok_or_else(|| no_binding(&name))?;
         let provider = self.connect(&name, &binding)?;
-        let listed = match all_zones(&provider, self.options.max_pages).await {
-            Err(ProviderError::Unsupported(_)) => Vec::new(),
-            listed => listed.map_err(|error| provider.failed("zones", error))?,
-        };
-        let others = listed.into_iter().map(|zone| zone.name).collect();
-        let mut zones = AccountZones {
-            others,
-            ..AccountZones::default()
-        };
-        for zone in binding.document.zones {
-            // Not every service lists all zones that it has: a DNS server lists none.
-            let found = match zones.others.remove(&zone) {
-                true => Ok(()),
-                false => provider.read(&zone, None, None).await.map(drop),
-            };
-            match found {
-                Ok(()) => zones.served.push(zone),
-                Err(ProviderError::NotFound(_)) => zones.missing.push(zone),
-                Err(error) => return Err(provider.failed("read", error)),
-            }
-        }
-        Ok(zones)
+        let compared = compare(&provider, binding.document.zones);
+        let compared = provider.watch.unless_changed(compared).await;
+        compared.unwrap_or_else(|| {
+            let reason = format!("the provider {name} was changed or deleted meanwhile");
+            Err(SteeringError::Unavailable(reason))
+        })
     }
+}
+
+async fn compare(
+    provider: &ProviderCalls,
+    bound: Vec<ZoneName>,
+) -> Result<AccountZones, SteeringError> {
+    let listed = match provider
+        .in_time(all_zones(provider, provider.max_pages))
+        .await
+    {
+        Err(ProviderError::Unsupported(_)) => Vec::new(),
+        listed => listed.map_err(|error| provider.failed("zones", error))?,
+    };
+    let others = listed.into_iter().map(|zone| zone.name).collect();
+    let mut zones = AccountZones {
+        others,
+        ..AccountZones::default()
+    };
+    for zone in bound {
+        // Not every service lists all zones that it has: a DNS server lists none.
+        let found = match zones.others.remove(&zone) {
+            true => Ok(()),
+            false => provider
+                .in_time(provider.read(&zone, None, None))
+                .await
+                .map(drop),
+        };
+        match found {
+            Ok(()) => zones.served.push(zone),
+            Err(ProviderError::NotFound(_)) => zones.missing.push(zone),
+            Err(error) => return Err(provider.failed("read", error)),
+        }
+    }
+    Ok(zones)
 }

@@ -18,6 +18,7 @@ use super::plans::ZonePlan;
 use super::shown::monotonic_ms;
 use crate::error::SteeringError;
 use crate::provider_calls::ProviderCalls;
+use crate::scope::Scope;
 use crate::steering::Steering;
 
 /// The TTL of the records that hold values. Nobody resolves them, and every provider accepts this TTL.
@@ -85,8 +86,7 @@ impl ZoneClient {
         names: &BTreeSet<DomainName>,
     ) -> Result<BTreeMap<RecordKey, RecordSet>, ProviderError> {
         if names.len() > NAMES_ONE_BY_ONE {
-            let pages = self.steering.options.max_pages;
-            return Ok(observe(calls, &self.zone, None, pages).await?.sets);
+            return Ok(calls.observe(&self.zone, &Scope::Zone).await?.sets);
         }
         let mut sets = BTreeMap::new();
         for name in names {
@@ -100,8 +100,7 @@ impl ZoneClient {
         calls: &ProviderCalls,
         name: &DomainName,
     ) -> Result<BTreeMap<RecordKey, RecordSet>, ProviderError> {
-        let pages = self.steering.options.max_pages;
-        let read = observe(calls, &self.zone, Some(name), pages);
+        let read = observe(calls, &self.zone, Some(name), calls.max_pages);
         let read = timeout(self.deadline, read).await;
         let read = read.map_err(|_| ProviderError::Transient(format!("no answer on {name}")))?;
         Ok(read?.sets)

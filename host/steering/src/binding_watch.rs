@@ -1,0 +1,47 @@
+//! Ends work for a binding when the binding is changed or deleted.
+
+use std::time::Duration;
+
+use portolan_consensus::{Member, Revision, Space};
+use portolan_dns::BindingName;
+
+use crate::keys;
+
+/// How often work in progress looks at its binding. Most calls end sooner, and never look.
+const LOOK: Duration = Duration::from_millis(500);
+
+/// One revision of a binding.
+pub(crate) struct BindingWatch {
+    member: Member,
+    key: String,
+    revision: Revision,
+}
+
+impl BindingWatch {
+    pub(crate) fn new(member: &Member, name: &BindingName, revision: Revision) -> Self {
+        Self {
+            member: member.clone(),
+            key: keys::provider(name),
+            revision,
+        }
+    }
+
+    /// The result of `work`; none if it was dropped, because the binding has another revision or is gone.
+    pub(crate) async fn unless_changed<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            result = work => Some(result),
+            () = self.changed() => None,
+        }
+    }
+
+    async fn changed(&self) {
+        loop {
+            tokio::time::sleep(LOOK).await;
+            let record = self.member.peek(Space::Steering, &self.key);
+            if record.is_none_or(|record| record.modified != self.revision) {
+                return;
+            }
+        }
+    }
+}
