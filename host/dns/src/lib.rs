@@ -41,7 +41,7 @@ pub mod twin;
 pub use account::{Account, ConnectError, Providers};
 pub use content::canonical;
 pub use decide::{admissible, decide};
-pub use family::{Family, is_global};
+pub use family::Family;
 pub use key_part::{from_key_part, to_key_part};
 pub use names::{
     BindingName, DomainName, LineCode, RecordType, ServiceName, SetId, SiteCode, Ttl, ZoneName,
@@ -51,6 +51,7 @@ pub use observe::{Observation, all_zones, observe, observe_names};
 pub use plan::{
     Action, ActionKind, Normalized, Owned, Ownership, Plan, Refusal, Situation, Wanted,
 };
+pub use portolan_address::{embedded_ipv4, is_global};
 pub use provider::{
     Caps, Change, DnsProvider, Features, Line, Outcome, PerItem, ProviderError, RecordPage, Zone,
     ZonePage,

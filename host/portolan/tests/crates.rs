@@ -17,6 +17,7 @@ use serde_json::Value;
 const LAYERS: &[&[(&str, &str)]] = &[
     &[
         ("console", "Pages for browsers, from the public API alone."),
+        ("address", "Which addresses are those of the internet."),
         ("tls", "Certificates, and whom to trust."),
         ("trace", "Traces across members, and their export."),
         ("histogram", "Replaces a dependency of the Raft library."),

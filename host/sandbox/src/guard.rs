@@ -5,7 +5,6 @@
 //! granted as private, and if the call's budget allows it. Every redirect is checked in the same
 //! way. Credentials are inserted last and masked in the response.
 
-mod address;
 mod budget;
 mod client;
 mod denial;

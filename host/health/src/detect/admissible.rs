@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use portolan_dns::is_global;
+use portolan_dns::{embedded_ipv4, is_global};
 
 /// Returns the address if a site may have it. The error is a sentence.
 pub(super) fn admissible(address: IpAddr, allow_private: bool) -> Result<IpAddr, String> {
@@ -11,11 +11,25 @@ pub(super) fn admissible(address: IpAddr, allow_private: bool) -> Result<IpAddr,
         || matches!(address, IpAddr::V4(address) if address.is_broadcast())
         // A link-local address means nothing without its interface.
         || matches!(address, IpAddr::V6(address) if address.is_unicast_link_local());
+    // Such an address leads to an IPv4 address, and only from some networks.
+    let is_translated = matches!(address, IpAddr::V6(address) if embedded_ipv4(address).is_some());
     if never {
         Err(format!("{address} is no address of a host"))
-    } else if allow_private || is_global(address) {
+    } else if allow_private || (is_global(address) && !is_translated) {
         Ok(address)
     } else {
         Err(format!("{address} is not a global address"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_ipv6_address_that_stands_for_an_ipv4_address_is_not_published() {
+        for address in ["64:ff9b::808:808", "2002:808:808::1", "::ffff:8.8.8.8"] {
+            assert!(admissible(address.parse().unwrap(), false).is_err());
+        }
     }
 }

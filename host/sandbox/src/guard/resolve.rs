@@ -12,9 +12,9 @@ use std::{
     sync::Arc,
 };
 
+use portolan_address::is_global;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
-use super::address::is_public;
 use crate::Grants;
 
 /// Finds the addresses of a host name. The daemon uses the system's resolver; tests use their own.
@@ -76,7 +76,7 @@ pub(super) fn addresses(
         let ips = looking.await?;
         // If one address is not allowed, refuse them all: the result must not depend on which one
         // is tried.
-        match ips.iter().copied().find(|ip| !open && !is_public(*ip)) {
+        match ips.iter().copied().find(|ip| !open && !is_global(*ip)) {
             Some(ip) => Err(NoAddress::NotPublic(NotPublic { host, ip })),
             None => Ok(ips),
         }

@@ -1,18 +1,30 @@
-//! Distinguishes public internet addresses from special ones.
+//! Tells addresses of the internet from special ones, for plugins, webhooks, health checks and sites alike.
+
+#![forbid(unsafe_code)]
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Whether `ip` is a public unicast address. Addresses in IANA's special-purpose registries (RFC
-/// 6890 and its successors) are not public, and neither are IPv6 addresses that contain such an
-/// IPv4 address.
-pub(crate) fn is_public(ip: IpAddr) -> bool {
-    match ip.to_canonical() {
-        IpAddr::V4(ip) => is_public_v4(ip),
-        IpAddr::V6(ip) => is_public_v6(ip),
+/// Whether a connection to this address goes to a host of the internet. Addresses in IANA's special-purpose
+/// registries (RFC 6890 and its successors) are not global. One that stands for an IPv4 address is as global as that.
+pub fn is_global(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(ip) => is_global_v4(ip),
+        IpAddr::V6(ip) => embedded_ipv4(ip).map_or_else(|| is_global_v6(ip), is_global_v4),
     }
 }
 
-fn is_public_v4(ip: Ipv4Addr) -> bool {
+/// The IPv4 address that packets to this address go to: if it is mapped (RFC 4291), translated by NAT64 (RFC 6052), or
+/// tunnelled by 6to4 (RFC 3056).
+pub fn embedded_ipv4(address: Ipv6Addr) -> Option<Ipv4Addr> {
+    match address.segments() {
+        [0, 0, 0, 0, 0, 0xffff, high, low]
+        | [0x64, 0xff9b, 0, 0, 0, 0, high, low]
+        | [0x2002, high, low, ..] => Some(((u32::from(high) << 16) | u32::from(low)).into()),
+        _ => None,
+    }
+}
+
+fn is_global_v4(ip: Ipv4Addr) -> bool {
     let [a, b, c, _] = ip.octets();
     let special = match (a, b, c) {
         (0 | 10 | 127, _, _) => true, // this network, private, loopback
@@ -31,16 +43,8 @@ fn is_public_v4(ip: Ipv4Addr) -> bool {
     !special
 }
 
-fn is_public_v6(ip: Ipv6Addr) -> bool {
-    let segments = ip.segments();
-    let embedded = |high: u16, low: u16| {
-        let [a, b] = high.to_be_bytes();
-        let [c, d] = low.to_be_bytes();
-        is_public_v4(Ipv4Addr::new(a, b, c, d))
-    };
-    match segments {
-        [0x64, 0xff9b, 0, 0, 0, 0, high, low] => embedded(high, low), // NAT64
-        [0x2002, high, low, ..] => embedded(high, low),               // 6to4
+fn is_global_v6(ip: Ipv6Addr) -> bool {
+    match ip.segments() {
         [0x2001, 0..=0x1ff, ..] => false, // protocol assignments, Teredo
         [0x2001, 0xdb8, ..] | [0x3fff, 0..=0xfff, ..] => false, // documentation
         // Global unicast is 2000::/3. Everything else is loopback, unspecified, unique local,
@@ -54,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn special_addresses_are_not_public() {
+    fn special_addresses_are_not_global() {
         for ip in [
             "0.0.0.0",
             "10.1.2.3",
@@ -65,7 +69,11 @@ mod tests {
             "172.16.0.1",
             "172.31.255.255",
             "192.0.0.8",
+            "192.0.2.1",
+            "192.88.99.1",
             "192.168.1.1",
+            "198.51.100.1",
+            "203.0.113.1",
             "198.18.0.1",
             "224.0.0.1",
             "240.0.0.1",
@@ -75,7 +83,11 @@ mod tests {
             "::ffff:127.0.0.1",
             "::ffff:10.0.0.1",
             "64:ff9b::7f00:1",
+            "64:ff9b::1",
+            "64:ff9b:1::808:808",
             "2002:7f00:1::",
+            "100::1",
+            "3fff:1::1",
             "2001:0:1::",
             "2001:db8::1",
             "fc00::1",
@@ -85,12 +97,12 @@ mod tests {
             "ff02::1",
             "::127.0.0.1",
         ] {
-            assert!(!is_public(ip.parse().unwrap()), "{ip}");
+            assert!(!is_global(ip.parse().unwrap()), "{ip}");
         }
     }
 
     #[test]
-    fn public_addresses_are_public() {
+    fn addresses_of_the_internet_are_global() {
         for ip in [
             "1.1.1.1",
             "8.8.8.8",
@@ -106,7 +118,7 @@ mod tests {
             "64:ff9b::808:808",
             "2002:808:808::",
         ] {
-            assert!(is_public(ip.parse().unwrap()), "{ip}");
+            assert!(is_global(ip.parse().unwrap()), "{ip}");
         }
     }
 }
