@@ -97,25 +97,41 @@ pub struct WebhookSpec {
 impl Webhook {
     /// Reads a webhook; the error names the field. A secret that is masked, as in a view, is taken from
     /// `standing`.
-    ///
-    /// A stored webhook is read in the same way: put the decrypted [`Webhook::url`] and [`Webhook::secret`]
-    /// into the JSON of its [`Webhook::view`].
     pub fn parse(
         name: &str,
         body: Value,
         standing: Option<&Webhook>,
     ) -> Result<Self, WebhookError> {
+        Self::read(name, body, |spec| {
+            spec.url = kept_url(&spec.url, standing)?;
+            spec.secret = kept_secret(spec.secret.take(), standing)?;
+            Ok(())
+        })
+    }
+
+    /// Reads a stored webhook: the JSON of its [`Webhook::view`], with the decrypted [`Webhook::url`] and
+    /// [`Webhook::secret`]. Nothing in it is masked, whatever it looks like.
+    pub fn stored(name: &str, document: Value) -> Result<Self, WebhookError> {
+        Self::read(name, document, |_| Ok(()))
+    }
+
+    fn read(
+        name: &str,
+        body: Value,
+        unmask: impl FnOnce(&mut WebhookSpec) -> Result<(), WebhookError>,
+    ) -> Result<Self, WebhookError> {
         check_name(name)?;
-        let spec: WebhookSpec = serde_path_to_error::deserialize(Objects(body))?;
+        let mut spec: WebhookSpec = serde_path_to_error::deserialize(Objects(body))?;
         if spec.name.as_ref().is_some_and(|given| given != name) {
             return Err(WebhookError::new("name", format!("the path says {name}")));
         }
+        unmask(&mut spec)?;
         let webhook = Self {
             name: name.to_owned(),
-            url: kept_url(spec.url, standing)?,
+            url: spec.url,
             format: spec.format,
             template: spec.template,
-            secret: kept_secret(spec.secret, standing)?,
+            secret: spec.secret,
             kinds: spec.kinds,
             allow_private: spec.allow_private,
         };
@@ -263,16 +279,27 @@ fn masked(url: &str) -> String {
     }
 }
 
-fn kept_url(given: SecretString, standing: Option<&Webhook>) -> Result<SecretString, WebhookError> {
-    let shown = standing.map(|standing| masked(standing.url.expose_secret()));
-    let is_shown = shown.as_deref() == Some(given.expose_secret());
+fn kept_url(
+    given: &SecretString,
+    standing: Option<&Webhook>,
+) -> Result<SecretString, WebhookError> {
+    let text = given.expose_secret();
+    let shown = masked(text);
+    let is_masked = text == SET || Url::parse(text).is_ok_and(|url| url.as_str() == shown);
+    let is_meant =
+        |standing: &Webhook| text == SET || masked(standing.url.expose_secret()) == shown;
     match standing {
-        Some(standing) if is_shown || given.expose_secret() == SET => Ok(standing.url.clone()),
-        None if given.expose_secret() == SET => Err(WebhookError::new(
+        _ if !is_masked => Ok(given.clone()),
+        Some(standing) if is_meant(standing) => Ok(standing.url.clone()),
+        _ if text == SET => Err(WebhookError::new(
             "url",
             "there is none stored to keep; give it in full",
         )),
-        _ => Ok(given),
+        _ => Err(WebhookError::new(
+            "url",
+            "is masked, as answers show it, and this webhook has no such URL to keep; give it in full \
+             (if its path really is `/set`, end it with `?`)",
+        )),
     }
 }
 
@@ -336,6 +363,36 @@ mod tests {
         );
         assert_eq!(changed.secret().unwrap().expose_secret(), "SECret");
         assert!(changed.wants("anything") && !standing.wants("anything"));
+    }
+
+    #[test]
+    fn a_masked_url_is_never_taken_for_a_real_one() {
+        let standing = Webhook::parse("ops", dingtalk(), None).unwrap();
+        for (url, standing) in [
+            ("https://oapi.dingtalk.com/set", None),
+            ("HTTPS://oapi.dingtalk.com:443/set ", None),
+            ("https://other.example.com/set", Some(&standing)),
+        ] {
+            let error = Webhook::parse("ops", json!({ "url": url }), standing).unwrap_err();
+            assert!(error.to_string().starts_with("url: is masked"), "{error}");
+        }
+        let real = json!({"url": "https://hooks.example.com/set?"});
+        assert!(Webhook::parse("ops", real, None).is_ok());
+        // Earlier releases have stored such URLs.
+        assert!(Webhook::stored("ops", json!({"url": "https://hooks.example.com/set"})).is_ok());
+    }
+
+    #[test]
+    fn an_address_behind_nat64_or_6to4_is_as_private_as_the_one_in_it() {
+        for (host, is_public) in [
+            ("64:ff9b::808:808", true),
+            ("2002:808:808::", true),
+            ("64:ff9b::a00:1", false),
+            ("2002:a00:1::", false),
+        ] {
+            let parsed = Webhook::parse("ops", json!({"url": format!("https://[{host}]/")}), None);
+            assert_eq!(parsed.is_ok(), is_public, "{host}");
+        }
     }
 
     #[test]

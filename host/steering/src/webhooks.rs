@@ -165,7 +165,7 @@ impl Steering {
         let key = self.cluster_key()?;
         let plain = key.open(&context(name), &sealed).map_err(|_| fail())?;
         let document = serde_json::from_slice(&plain).map_err(|_| fail())?;
-        Ok(Webhook::parse(name, document, None)?)
+        Ok(Webhook::stored(name, document)?)
     }
 }
 
