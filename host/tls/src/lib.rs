@@ -42,7 +42,7 @@ pub use identity::Identity;
 pub use members::{MEMBER_ALPN, MemberTls};
 pub use names::{ANY_MEMBER, MemberName, group_name, is_between_members};
 pub use pem_text::{read_certificates, write_certificates};
-pub use pinned::pinned;
+pub use pinned::{pinned, pinned_with_name};
 pub use public::{RootsError, public_https, public_verifier};
 
 /// The cryptography of all configurations.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -19,9 +19,23 @@ use crate::{Fingerprint, TlsError, provider};
 /// # Errors
 /// When rustls refuses the configuration.
 pub fn pinned(fingerprint: Fingerprint) -> Result<ClientConfig, TlsError> {
+    config(fingerprint, false)
+}
+
+/// Like [`pinned`], but the server's certificate must also have the name that was dialled: the authority may be an
+/// operator's, which certifies other servers, too.
+///
+/// # Errors
+/// When rustls refuses the configuration.
+pub fn pinned_with_name(fingerprint: Fingerprint) -> Result<ClientConfig, TlsError> {
+    config(fingerprint, true)
+}
+
+fn config(fingerprint: Fingerprint, checks_name: bool) -> Result<ClientConfig, TlsError> {
     let provider = provider();
     let verifier = Pinned {
         fingerprint,
+        checks_name,
         provider: Arc::clone(&provider),
     };
     let mut config = ClientConfig::builder_with_provider(provider)
@@ -37,6 +51,7 @@ pub fn pinned(fingerprint: Fingerprint) -> Result<ClientConfig, TlsError> {
 #[derive(Debug)]
 struct Pinned {
     fingerprint: Fingerprint,
+    checks_name: bool,
     provider: Arc<CryptoProvider>,
 }
 
@@ -45,25 +60,28 @@ impl ServerCertVerifier for Pinned {
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        _server_name: &ServerName<'_>,
+        server_name: &ServerName<'_>,
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let is_pinned = |it: &CertificateDer<'_>| Fingerprint::of(it) == self.fingerprint;
-        if is_pinned(end_entity) {
-            return Ok(ServerCertVerified::assertion());
+        let parsed = || ParsedCertificate::try_from(end_entity);
+        if !is_pinned(end_entity) {
+            let authority = intermediates.iter().find(|it| is_pinned(it));
+            let authority = authority.ok_or(CertificateError::UnknownIssuer)?;
+            let mut roots = RootCertStore::empty();
+            roots.add(authority.clone())?;
+            verify_server_cert_signed_by_trust_anchor(
+                &parsed()?,
+                &roots,
+                intermediates,
+                now,
+                self.provider.signature_verification_algorithms.all,
+            )?;
         }
-        let authority = intermediates.iter().find(|it| is_pinned(it));
-        let authority = authority.ok_or(CertificateError::UnknownIssuer)?;
-        let mut roots = RootCertStore::empty();
-        roots.add(authority.clone())?;
-        verify_server_cert_signed_by_trust_anchor(
-            &ParsedCertificate::try_from(end_entity)?,
-            &roots,
-            intermediates,
-            now,
-            self.provider.signature_verification_algorithms.all,
-        )?;
+        if self.checks_name {
+            verify_server_name(&parsed()?, server_name)?;
+        }
         Ok(ServerCertVerified::assertion())
     }
 
@@ -127,6 +145,22 @@ mod tests {
         chain.push_str(&crate::write_certificates(&[ours.certificate().clone()]));
         let liar = Identity::from_pem(chain.as_bytes(), stranger.key_pem().as_bytes()).unwrap();
         assert!(!trusts(fingerprint, &liar));
+    }
+
+    #[test]
+    fn a_name_is_checked_where_it_is_asked_for() {
+        let authority = Authority::found("a").unwrap();
+        let member = authority.issue("member", &["m1.example".to_owned()]);
+        let resolver = SingleCertAndKey::from(member.unwrap().certified().unwrap());
+        let server = Arc::new(for_clients(Arc::new(resolver), &[]).unwrap());
+        let fingerprint = Fingerprint::of(authority.certificate());
+        let accepts = |client: Result<ClientConfig, TlsError>, name: &'static str| {
+            let name = ServerName::try_from(name).unwrap();
+            shake(Arc::new(client.unwrap()), name, Arc::clone(&server)).is_ok()
+        };
+        assert!(accepts(pinned_with_name(fingerprint), "m1.example"));
+        assert!(!accepts(pinned_with_name(fingerprint), "m2.example"));
+        assert!(accepts(pinned(fingerprint), "m2.example"));
     }
 
     #[test]
