@@ -7,7 +7,7 @@
 //! * `local`, `providers`, `settings`: the provider. `apply` decides the result of a change (pure).
 //! * `documents`, `serial`: the data in the store.
 //! * `follow` → `catalog`, `zone`, `name_key`: the zones in memory, as a series of immutable catalogs.
-//! * `lines`, `lines_file`, `client`: identify the client and its line.
+//! * `lines`, `lines_file`, `client`: identify the client and its line. `file_lines`: the lines of all members.
 //! * `answer` → `respond` → `serve`: from the question to the packet (the first two pure).
 //! * `usual` → `prepared`: the short way for most queries over UDP.
 //! * `nameserver`: the sockets and tasks; `shared`: the state that they share.
@@ -21,6 +21,7 @@ mod catalog;
 mod client;
 mod documents;
 mod error;
+mod file_lines;
 mod follow;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;

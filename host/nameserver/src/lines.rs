@@ -106,6 +106,12 @@ impl Lines {
         }
     }
 
+    /// The lines that have addresses, with repetitions.
+    pub(crate) fn codes(&self) -> impl Iterator<Item = &LineCode> {
+        let ranges = self.v4.ranges.iter().chain(&self.v6.ranges);
+        ranges.map(|range| &range.line)
+    }
+
     /// The number of ranges.
     pub(crate) fn len(&self) -> usize {
         self.v4.ranges.len() + self.v6.ranges.len()

@@ -82,7 +82,7 @@ impl LinesFile {
     }
 }
 
-fn read(path: &Path) -> Result<Lines, String> {
+pub(crate) fn read(path: &Path) -> Result<Lines, String> {
     let text = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
     Lines::parse(&text).map_err(|error| error.to_string())
 }

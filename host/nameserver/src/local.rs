@@ -18,6 +18,7 @@ use crate::apply::{self, MAX_VALUES, Sets, Standing};
 use crate::documents::{
     self, Authority, SetDocument, ZONES, ZoneDocument, set_key, sets_at, sets_of, zone_key,
 };
+use crate::file_lines::FileLines;
 use crate::serial::Serial;
 use crate::settings::Settings;
 use crate::wire;
@@ -31,7 +32,7 @@ const CHANGES: usize = 500;
 const CONTENT_BYTES: usize = 1 << 20;
 /// The most keys that one transaction deletes. A key has at most 4 KiB.
 const DELETES: usize = 1_000;
-/// The lines that other providers commonly use. The settings can declare more.
+/// The lines that other providers commonly use. Lines files and the settings can name more.
 const LINES: [(&str, &str); 6] = [
     ("default", "Everyone else"),
     ("CT", "China Telecom"),
@@ -46,6 +47,7 @@ pub(crate) struct Local {
     member: Member,
     documents: Documents,
     settings: Settings,
+    files: FileLines,
 }
 
 /// Why a step of the provider failed.
@@ -70,8 +72,9 @@ impl From<Error> for Failed {
 }
 
 impl Local {
-    pub(crate) fn new(member: Member, settings: Settings) -> Self {
+    pub(crate) fn new(member: Member, settings: Settings, files: FileLines) -> Self {
         Self {
+            files,
             documents: Documents::new(member.clone(), Space::Steering),
             member,
             settings,
@@ -331,11 +334,11 @@ impl DnsProvider for Local {
                 label: (*label).to_owned(),
             })
         };
-        let own = self
-            .settings
-            .lines
-            .iter()
-            .map(|code| (code.as_str(), "Your own"));
+        let mut own = self.files.all(&self.member).await;
+        let declared = self.settings.lines.iter();
+        own.extend(declared.filter_map(|code| LineCode::parse(code).ok()));
+        let own = own.iter().filter(|code| !code.is_known());
+        let own = own.map(|code| (code.as_str(), "Your own"));
         let all = LINES.into_iter().chain(own);
         Ok(all.filter_map(|known| line(&known)).collect())
     }

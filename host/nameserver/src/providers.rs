@@ -1,5 +1,6 @@
 //! Adds the provider `local` to the installed plugins.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -7,6 +8,7 @@ use portolan_consensus::Member;
 use portolan_dns::{Account, BindingName, ConnectError, DnsProvider, Providers};
 use tokio::sync::watch;
 
+use crate::file_lines::FileLines;
 use crate::local::Local;
 use crate::settings::Settings;
 
@@ -18,12 +20,26 @@ pub const PLUGIN: &str = "local";
 pub struct LocalProviders {
     member: Member,
     next: Arc<dyn Providers>,
+    files: FileLines,
 }
 
 impl LocalProviders {
     /// Handles `local`, and passes all other plugins to `next`.
     pub fn new(member: Member, next: Arc<dyn Providers>) -> Self {
-        Self { member, next }
+        Self {
+            member,
+            next,
+            files: FileLines::default(),
+        }
+    }
+
+    /// Has `local` list the lines in this member's lines file, on all members.
+    #[must_use]
+    pub fn with_lines_file(self, file: Option<PathBuf>) -> Self {
+        Self {
+            files: FileLines::share(&self.member, file),
+            ..self
+        }
     }
 }
 
@@ -46,7 +62,8 @@ impl Providers for LocalProviders {
             });
         }
         let settings = Settings::parse(account.settings)?;
-        Ok(Arc::new(Local::new(self.member.clone(), settings)))
+        let local = Local::new(self.member.clone(), settings, self.files.clone());
+        Ok(Arc::new(local))
     }
 
     async fn adopt(&self, plugin: &str, binding: &BindingName) -> Result<(), ConnectError> {

@@ -242,7 +242,8 @@ async fn start(
     let policies = Arc::new(plugins.clone());
     let shards = Shards::new(member.clone(), engines, policies, config.shards, &registry)?;
     let installed = PluginProviders(plugins.clone());
-    let providers = LocalProviders::new(member.clone(), Arc::new(installed));
+    let providers = LocalProviders::new(member.clone(), Arc::new(installed))
+        .with_lines_file(config.dns.lines.clone());
     let ports = Ports {
         providers: Arc::new(providers),
         clusters: Arc::new(ClusterNodes(Arc::clone(&shards))),
