@@ -4,9 +4,11 @@
 use std::collections::BTreeSet;
 
 use portolan_consensus::Consistency;
-use portolan_dns::{DnsProvider as _, LineCode, ZoneName};
+use portolan_dns::{DnsProvider as _, LineCode, Wanted, ZoneName};
 
+use crate::documents::WantedSets;
 use crate::error::SteeringError;
+use crate::scope::Scope;
 use crate::steering::Steering;
 
 impl Steering {
@@ -35,11 +37,31 @@ impl Steering {
                 at,
                 format!(
                     "no provider here lists the line {unknown}; a line of your own, for the provider `local`, is \
-                     declared in its `settings.lines`"
+                     named in the lines file of a member, or in the provider's `settings.lines`"
                 ),
             )),
             _ => Ok(()),
         }
+    }
+
+    /// The same for the lines of records. Those that the zone's desired records have already are accepted, so that
+    /// what is stored can always be sent again.
+    pub(crate) async fn check_record_lines(
+        &self,
+        zone: &ZoneName,
+        records: &[Wanted],
+    ) -> Result<(), SteeringError> {
+        let lines = records.iter().map(|record| &record.key.line);
+        let mut lines: BTreeSet<&LineCode> = lines.filter(|line| !line.is_known()).collect();
+        if lines.is_empty() {
+            return Ok(());
+        }
+        let stored = self.pieces::<WantedSets>(zone, &Scope::Zone, Consistency::Linearizable);
+        for record in stored.await?.into_documents().flat_map(|it| it.records) {
+            lines.remove(&record.key.line);
+        }
+        self.check_lines("records", lines, std::slice::from_ref(zone))
+            .await
     }
 
     /// The same for the lines of a site. Any provider may list them.

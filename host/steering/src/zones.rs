@@ -123,9 +123,7 @@ impl Steering {
             ));
         }
         check_sizes(&records)?;
-        let lines = records.iter().map(|record| &record.key.line).collect();
-        let zones = std::slice::from_ref(&zone);
-        self.check_lines("records", lines, zones).await?;
+        self.check_record_lines(&zone, &records).await?;
         until_settled(|| async {
             let key = keys::zone(&zone);
             let standing = self
