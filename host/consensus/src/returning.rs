@@ -39,7 +39,8 @@ impl Departure {
 /// What a member says about its directory.
 #[derive(Debug, Serialize, Deserialize)]
 struct Directory {
-    run: Option<Run>,
+    /// The runs that it has reported.
+    reported: Vec<Run>,
     /// The last entry of its log.
     last: u64,
 }
@@ -49,7 +50,7 @@ pub(crate) fn answer(member: &Member) {
     let weak = member.downgrade();
     member.on_ask(TOPIC, move |_| {
         let directory = weak.upgrade().map(|member| Directory {
-            run: member.group().file().run,
+            reported: member.group().file().reported,
             last: member.0.log.last().map_or(0, |id| id.index),
         });
         let answer = directory.and_then(|it| postcard::to_stdvec(&it).ok());
@@ -75,7 +76,7 @@ pub(crate) async fn check(
         .map_err(|error| error.to_string())
         .and_then(|answer| postcard::from_bytes(&answer).map_err(|error| error.to_string()));
     let departure = leader.departure_of(id).await?;
-    let last_run = runs::last_of(leader, id, incarnation);
+    let last_run = runs::last_of(&leader.store().state(), id, incarnation);
     let objection = match directory {
         Ok(directory) => objection(addr, &directory, departure.as_ref(), last_run),
         Err(reason) => Some(format!(
@@ -100,8 +101,7 @@ fn objection(
     departure: Option<&Departure>,
     last_run: Option<Run>,
 ) -> Option<String> {
-    let runs = directory.run.zip(last_run);
-    let has_forgotten = runs.is_some_and(|(run, last)| run.has_forgotten(last));
+    let has_forgotten = last_run.is_some_and(|it| runs::has_forgotten(&directory.reported, it));
     if has_forgotten || departure.is_some_and(|it| directory.last < it.confirmed) {
         return Some("this is an old copy of its directory".to_owned());
     }
@@ -123,10 +123,10 @@ mod tests {
         let departure = r#"{"addr":"a:1","confirmed":50}"#;
         let departure: Departure = serde_json::from_str(departure).unwrap();
         let returns = |addr, run, last| {
-            let run = Some(run);
+            let reported = vec![run];
             objection(
                 addr,
-                &Directory { run, last },
+                &Directory { reported, last },
                 Some(&departure),
                 Some(known),
             )

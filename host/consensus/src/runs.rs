@@ -69,6 +69,12 @@ pub(crate) fn records(state: &State) -> BTreeMap<MemberId, RunRecord> {
     records.collect()
 }
 
+/// The last run of a member with this data directory.
+pub(crate) fn last_of(state: &State, id: MemberId, incarnation: Incarnation) -> Option<Run> {
+    let last = records(state).remove(&id)?.last;
+    (last.incarnation == incarnation).then_some(last.run)
+}
+
 /// Begins the next run of a directory.
 pub(crate) fn begin(file: &mut MemberFile, run: Run) {
     if file.reported.is_empty() {
@@ -80,7 +86,7 @@ pub(crate) fn begin(file: &mut MemberFile, run: Run) {
 
 /// Whether a run is missing among those that a directory has reported. An earlier one says nothing: it comes from a
 /// member that lags.
-fn has_forgotten(reported: &[Run], known: Run) -> bool {
+pub(crate) fn has_forgotten(reported: &[Run], known: Run) -> bool {
     let first = reported.first();
     first.is_some_and(|first| first.has_forgotten(known)) && !reported.contains(&known)
 }
@@ -163,11 +169,4 @@ mod tests {
             assert_eq!(forgotten, [false, false, true]);
         }
     }
-}
-
-/// The last run of a member with this data directory, as of what `member` has applied.
-pub(crate) fn last_of(member: &Member, id: MemberId, incarnation: Incarnation) -> Option<Run> {
-    let key = format!("runs/{id}");
-    let last: LastRun = decode(&key, &member.peek(Space::System, &key)?.value).ok()?;
-    (last.incarnation == incarnation).then_some(last.run)
 }
