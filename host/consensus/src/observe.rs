@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use crate::group::Group;
 use crate::member::{Leadership, SILENCE, WeakMember};
 use crate::peers::network::Peers;
-use crate::standing::{addresses, has_vote};
+use crate::standing::{addresses, may_stand};
 use crate::telemetry::Telemetry;
 
 /// How often the gauges are updated.
@@ -85,8 +85,7 @@ fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
     if node.is_some_and(|node| node.addr == group.advertise) {
         group.is_known_here();
     }
-    let may_stand = has_vote(membership, group) && group.history.may_stand();
-    raft.runtime_config().elect(may_stand);
+    raft.runtime_config().elect(may_stand(membership, group));
     // A leader without other members has nothing to time.
     let needs_ticks = metrics.state != ServerState::Leader || membership.nodes().count() > 1;
     raft.runtime_config()

@@ -123,9 +123,11 @@ fn is_taken_in(membership: &Membership, group: &Group) -> bool {
     node.is_some_and(|node| node.is(group.incarnation())) && group.unknown_here().is_none()
 }
 
-/// Whether this member is taken in as a voter, and so may stand for election.
-pub(crate) fn has_vote(membership: &Membership, group: &Group) -> bool {
-    is_taken_in(membership, group) && membership.voter_ids().any(|voter| voter == group.id)
+/// Whether this member may stand for election: it is taken in as a voter, and has forgotten nothing.
+pub(crate) fn may_stand(membership: &Membership, group: &Group) -> bool {
+    is_taken_in(membership, group)
+        && membership.voter_ids().any(|voter| voter == group.id)
+        && group.history.may_stand()
 }
 
 pub(crate) fn addresses(membership: &Membership) -> Vec<String> {

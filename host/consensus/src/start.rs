@@ -38,7 +38,7 @@ use crate::read_gate::ReadGate;
 use crate::returning;
 use crate::round_trips::{self, RoundTrips};
 use crate::runs;
-use crate::standing::has_vote;
+use crate::standing::may_stand;
 use crate::strangers::Strangers;
 use crate::telemetry::Telemetry;
 use crate::tls::upkeep;
@@ -140,8 +140,7 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
             return Err(error);
         }
     };
-    let may_stand = has_vote(&membership, &group) && group.history.may_stand();
-    raft.runtime_config().elect(may_stand);
+    raft.runtime_config().elect(may_stand(&membership, &group));
 
     let (leadership_sender, leadership) = watch::channel(Leadership::default());
     let (disk_sender, disk) = watch::channel(None);

@@ -9,7 +9,7 @@ use portolan_store::MemberId;
 use tokio::time::sleep_until;
 
 use crate::member::Member;
-use crate::standing::has_vote;
+use crate::standing::may_stand;
 
 impl Member {
     /// Stands for election if `caller`, whose connection has ended, leads and is not heard again.
@@ -23,7 +23,7 @@ impl Member {
         let waited = self.0.stop.run_until_cancelled(turn).await;
         if waited.is_some()
             && known() == before
-            && has_vote(&self.effective_membership(), self.group())
+            && may_stand(&self.effective_membership(), self.group())
         {
             // An error means that the core has ended, which is reported elsewhere.
             let _ = self.raft().trigger().elect(true).await;
