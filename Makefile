@@ -102,7 +102,8 @@ simulate:
 	PORTOLAN_SEEDS=$(or $(SEEDS),100000) cargo $(RUNNER) --workspace --lib whatever_happens_lines_have_one_owner
 
 ## Seeded faults, ten minutes for each part; `make test` has short runs. In `PART=group`, members die, stand still,
-## lose their disks or do not hear one another. In `PART=clusters`, nodes of Kvrocks and Valkey die, return with less
+## lose their disks, hear one another badly or not at all, and users hang up or fill the store.
+## In `PART=clusters`, nodes of Kvrocks and Valkey die, return with less
 ## data or are cut off, while shards fail over and slots move. `SECONDS=3600` goes on for an hour, `SEED=7` replays.
 faults: export PORTOLAN_FAULTS_SECONDS := $(or $(SECONDS),600)
 faults: export PORTOLAN_FAULTS_SEED := $(SEED)
