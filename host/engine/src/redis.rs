@@ -187,7 +187,7 @@ impl Engine for Redis {
 
     async fn reset(&self, node: &Access) -> Result<(), NodeError> {
         self.restore_password(node).await?;
-        self.tell(node, &["CLUSTER", "RESET"]).await
+        self.leave_cluster(node).await
     }
 }
 

@@ -15,8 +15,28 @@ use crate::topology::{Member, Pushed, Role, Topology};
 
 /// How long gossip may take to tell a node about its master.
 const GOSSIP: Duration = Duration::from_secs(5);
+/// A node sends a `MEET` with its next tick, of which there are ten in a second.
+const MEETS_ARRIVE: Duration = Duration::from_millis(300);
 
 impl Redis {
+    /// Makes a node forget its cluster. A `MEET` that is still on its way would introduce it to all nodes again, so this
+    /// is repeated until it stays alone.
+    pub(super) async fn leave_cluster(&self, node: &Access) -> Result<(), NodeError> {
+        let deadline = Instant::now() + GOSSIP;
+        while Instant::now() < deadline {
+            self.tell(node, &["CLUSTER", "RESET"]).await?;
+            sleep(MEETS_ARRIVE).await;
+            // With the nodes in a handshake, which a view leaves out.
+            let known: String = self.ask(node, &["CLUSTER", "NODES"]).await?;
+            if known.trim().lines().count() == 1 {
+                return Ok(());
+            }
+        }
+        Err(NodeError::Refused(
+            "other nodes keep introducing it to their cluster: have them forget it".into(),
+        ))
+    }
+
     /// Applies a topology to a node.
     pub(super) async fn bring_in_line(
         &self,
