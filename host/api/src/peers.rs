@@ -17,8 +17,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use crate::connection::Connection;
 use crate::openapi::Operation;
-use crate::serve::Slot;
 use crate::{ApiError, ApiState};
+use portolan_listener::Slot;
 
 /// Answers 101 and hands the connection to the member, which serves it until either side ends it.
 pub(crate) async fn upgrade(State(state): State<Arc<ApiState>>, mut request: Request) -> Response {

@@ -3,12 +3,9 @@
 //!
 //! The first byte of a connection tells TLS from HTTP. Plain HTTP is only served where nobody else can listen.
 
-mod certificates;
 mod exchange;
 mod gate;
-mod handshake;
 mod overlong;
-mod slots;
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -29,14 +26,14 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-pub use self::certificates::Certificates;
 pub use self::gate::StartupGate;
-use self::handshake::{Caller, Failed, Waiting, common_name, is_http2, shake};
 use self::overlong::Lent;
-pub(crate) use self::slots::Slot;
-use self::slots::Slots;
 use crate::ApiError;
 use crate::connection::Connection;
+pub use portolan_listener::Certificates;
+use portolan_listener::Slot;
+use portolan_listener::Slots;
+use portolan_listener::handshake::{Caller, Failed, Waiting, common_name, is_http2, shake};
 
 /// How long running requests may take to finish once the daemon shuts down.
 const DRAIN_TIME: Duration = Duration::from_secs(10);

@@ -7,6 +7,7 @@ use std::ops::Not;
 use std::path::{Path, PathBuf};
 
 use portolan_seal::ClusterKey;
+use portolan_store::log::{Fsyncs, Location, LogStore};
 use portolan_store::{ClusterId, Incarnation, MemberId, Run};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -15,7 +16,9 @@ use crate::error::StartError;
 use crate::feature_level::FeatureLevel;
 use crate::files::write_atomically;
 use crate::history::Divergence;
+use crate::telemetry::Telemetry;
 use crate::tls::files::TlsDir;
+use crate::unsound::Defect;
 
 /// The version of `member.json`. A new field needs no new one, if an older daemon may ignore and drop it.
 const FORMAT: u32 = 3;
@@ -107,6 +110,26 @@ pub(crate) struct DataDir {
 }
 
 impl DataDir {
+    /// Opens the log of the member in this directory, and recovers it.
+    pub(crate) fn open_log(
+        &self,
+        file: &MemberFile,
+        file_bytes: u64,
+        telemetry: &Telemetry,
+    ) -> Result<LogStore, StartError> {
+        let at = Location {
+            dir: self.log(),
+            inventory: self.log_inventory(),
+            data: self.path().to_path_buf(),
+            must_exist: file.has_log,
+        };
+        let fsyncs = Fsyncs {
+            seconds: telemetry.log_fsync_seconds.clone(),
+            are_skipped: Defect::AcknowledgesBeforeFsync.is_present(),
+        };
+        Ok(LogStore::open(&at, file_bytes, fsyncs)?)
+    }
+
     /// Creates the directory if it does not exist, and locks it.
     pub(crate) fn open(path: &Path) -> Result<Self, StartError> {
         use std::os::unix::fs::DirBuilderExt;

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::log::InventoryWriter;
+use portolan_store::log::InventoryWriter;
 
 /// How often the directory is checked.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use portolan_store::log::LogError;
 use portolan_store::{Key, MemberId, Revision, Space};
 use serde::{Deserialize, Serialize};
 
@@ -462,21 +463,9 @@ pub enum StartError {
         /// What is wrong with it.
         reason: String,
     },
-    /// The log is damaged before its end: acknowledged entries may be lost on this member.
-    #[error(
-        "the Raft log is damaged in {}: {reason}. It is not served. In a group: remove this member with \
-         POST /change-membership on another one, empty {} and start it with --join <another member>. \
-         Alone: restore {} from a backup",
-        file.display(), data.display(), data.display()
-    )]
-    DamagedLog {
-        /// The damaged file.
-        file: PathBuf,
-        /// The data directory.
-        data: PathBuf,
-        /// What the log found.
-        reason: String,
-    },
+    /// The log is damaged.
+    #[error(transparent)]
+    DamagedLog(LogError),
     /// The directory is an old copy: it lacks votes or entries that its member has confirmed since.
     #[error(
         "{} is an old copy of member {id}'s directory: what that member promised and acknowledged since is \
@@ -597,6 +586,23 @@ pub enum StartError {
     /// The Raft core did not start.
     #[error("the Raft core did not start: {0}")]
     Raft(String),
+}
+
+impl From<LogError> for StartError {
+    fn from(error: LogError) -> Self {
+        match error {
+            LogError::Io {
+                action,
+                path,
+                source,
+            } => Self::Io {
+                action,
+                path,
+                source,
+            },
+            damaged @ LogError::Damaged { .. } => Self::DamagedLog(damaged),
+        }
+    }
 }
 
 impl StartError {

@@ -4,10 +4,9 @@
 //! [`Member::watch`]), writes ([`Member::txn`]), changes the membership, and forwards what only the leader
 //! can do. An acknowledged write is on the disks of a majority.
 //!
-//! It has three parts:
-//! - the *log* (`log`): entries and votes, with one fsync for many of them;
-//! - the *store* (the crate `portolan-store`): what the committed entries add up to, in memory and on disk;
-//! - the *peers* (`peers`): binary frames over one connection each way.
+//! It stands on two crates:
+//! - `portolan-store` has the *log* of entries and votes, and the *state* that the committed entries add up to;
+//! - `portolan-transport` carries the messages of the *peers* (`peers`), over one connection each way.
 //!
 //! The group has a certificate authority (`tls`), and new members enter by invitation (`invitation`). Members of two
 //! successive releases work together (`versions`, `features`).
@@ -43,7 +42,6 @@ mod journal;
 pub mod key_file;
 mod leader;
 mod leading;
-mod log;
 mod member;
 mod membership;
 mod membership_change;
@@ -96,12 +94,12 @@ pub use member::{Committed, Leadership, Member, NotReady};
 pub use membership_change::MembershipChange;
 pub use metrics::MetricsView;
 pub use options::{Limits, Options, Profile, RaftOptions, ReadMode, StartMode};
-pub use peers::{PEER_PATH, PEER_PROTOCOL, TLS_REQUIRED};
 pub use portolan_seal::{ClusterKey, KeyId, SealError};
 pub use portolan_store::{
     Consistency, Event, Guard, Key, MemberId, Objects, Op, Page, Record, Revision, Scan, Space,
     State, Txn, Watch, WatchError, files, object,
 };
+pub use portolan_transport::dial::{PEER_PATH, PEER_PROTOCOL, TLS_REQUIRED};
 pub use questions::AskError;
 pub use recover::Recovery;
 pub use refounding::NewGroup;

@@ -23,7 +23,6 @@ use crate::disk::DiskTrouble;
 use crate::error::{Error, StartError};
 use crate::group::Group;
 use crate::history::Witness;
-use crate::log::LogStore;
 use crate::options::{Limits, RaftOptions};
 use crate::peers::message::{Forward, ForwardReply};
 use crate::peers::network::Peers;
@@ -33,6 +32,7 @@ use crate::strangers::Strangers;
 use crate::telemetry::Telemetry;
 use crate::workers::Workers;
 use crate::write_gate::WriteGate;
+use portolan_store::log::LogStore;
 
 /// How long a read or a write may take, including the wait for a leader.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,7 +5,6 @@
 
 use std::fmt;
 use std::path::Path;
-use std::sync::Arc;
 
 use openraft::alias;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
@@ -15,11 +14,11 @@ use portolan_store::{Checkpoint, ClusterId, MemberId, MemberNode, Revision, Stat
 
 use crate::data_dir::{DataDir, MemberFile};
 use crate::error::StartError;
-use crate::log::{Location, LogStore};
 use crate::options::RaftOptions;
 use crate::refounding::{self, NewGroup};
 use crate::telemetry::Telemetry;
 use crate::versions::Versions;
+use portolan_store::log::LogStore;
 
 /// The stopped directory of a member whose group has lost its majority. It stays locked until this is
 /// dropped.
@@ -47,11 +46,7 @@ impl Recovery {
         let unmeasured = Telemetry::register(&prometheus::Registry::new())
             .map_err(|error| StartError::Options(error.to_string()))?;
         let chunk_bytes = RaftOptions::default().log_chunk_bytes;
-        let mut log = LogStore::open(
-            &Location::of(&dir, &file),
-            chunk_bytes,
-            Arc::new(unmeasured),
-        )?;
+        let mut log = dir.open_log(&file, chunk_bytes, &unmeasured)?;
         let (_, mut state) = Checkpoint::open(&dir.state())
             .map_err(|error| StartError::Raft(format!("the checkpoint cannot be read: {error}")))?;
         if let Some(purged) = log.purged().filter(|purged| Some(*purged) > state.applied) {

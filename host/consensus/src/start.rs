@@ -28,7 +28,6 @@ use crate::heartbeats;
 use crate::history::{self, Witness};
 use crate::invitation;
 use crate::join;
-use crate::log::{Location, LogStore};
 use crate::member::{Inner, Leadership, Member};
 use crate::moving;
 use crate::observe;
@@ -46,6 +45,7 @@ use crate::versions::Versions;
 use crate::voter_change;
 use crate::workers::Workers;
 use crate::write_gate::WriteGate;
+use portolan_store::log::LogStore;
 
 impl Member {
     /// Opens the data directory and starts the member. With an empty directory it does what
@@ -99,7 +99,7 @@ async fn start(options: Options, versions: Versions) -> Result<Member, StartErro
     let run = Run::after(group.file().run);
     group.update(|file| runs::begin(file, run))?;
 
-    let log = open_log(&group, options.raft.log_chunk_bytes, telemetry.clone())?;
+    let log = open_log(&group, options.raft.log_chunk_bytes, &telemetry)?;
     let (checkpoint, state) = open_checkpoint(&group, &log).await?;
     if let Some(features) = FeatureLevel::of(&state) {
         features.check(&group.versions, group.dir.path())?;
@@ -256,13 +256,8 @@ async fn identify(dir: DataDir, options: &Options) -> Result<Group, StartError> 
 }
 
 /// Opens the log, and records that from now on it must exist.
-fn open_log(
-    group: &Group,
-    file_bytes: u64,
-    telemetry: Arc<Telemetry>,
-) -> Result<LogStore, StartError> {
-    let at = Location::of(&group.dir, &group.file());
-    let log = LogStore::open(&at, file_bytes, telemetry)?;
+fn open_log(group: &Group, file_bytes: u64, telemetry: &Telemetry) -> Result<LogStore, StartError> {
+    let log = group.dir.open_log(&group.file(), file_bytes, telemetry)?;
     group.update(|file| file.has_log = true)?;
     Ok(log)
 }

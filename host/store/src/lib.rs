@@ -1,7 +1,8 @@
 //! One member's copy of the replicated store: ordered, revisioned keys in memory, and a checkpoint on disk.
 //!
 //! `portolan-consensus` agrees with the other members on the entries of a log. The [`StateMachine`] applies
-//! them here, in the same order on every member, so all copies become equal. It has three parts:
+//! them here, in the same order on every member, so all copies become equal. It has four parts:
+//! - the *log* ([`log`]): entries and votes, with one fsync for many of them;
 //! - the *state* (`state`, `row`, `live`, `store`, `watch`): an ordered map in memory that serves every read and watch;
 //! - the *checkpoint* (`checkpoint`): a copy of the state on disk, written in the background;
 //! - the *snapshot* (`snapshot`): the state as it is sent to a member that lags.
@@ -15,6 +16,7 @@ mod checkpoint;
 pub mod files;
 mod identity;
 mod live;
+pub mod log;
 pub mod machine;
 mod member_node;
 mod objects;

@@ -75,6 +75,7 @@ const CODES: &[(u16, &str, &str)] = &[
     (502, "node_unreachable", "a node cannot be reached"),
     (502, "policy_failed", "the policy has failed"),
     (502, "provider", "the DNS provider or the webhook has failed"),
+    (503, "link_too_slow", "the links between members cannot carry this write in time; nothing was changed"),
     (503, "no_authority", "the group has no certificate authority yet"),
     (503, "no_leader", "no leader is known; nothing was changed"),
     (503, "not_initialised", "this member belongs to no group yet"),

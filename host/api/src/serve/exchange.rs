@@ -13,8 +13,8 @@ use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
 use portolan_consensus::PEER_PATH;
 
-use super::slots::{Busy, Slot};
 use crate::ApiError;
+use portolan_listener::{Busy, Slot};
 
 /// A request that has its connection. That is busy while the member works, and idle while it waits for the client's
 /// body.

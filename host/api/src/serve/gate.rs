@@ -14,11 +14,11 @@ use tokio_util::task::AbortOnDropHandle;
 use tower::{Service as _, ServiceExt as _};
 
 use super::exchange::Exchange;
-use super::slots::Slot;
 use crate::form::Form;
 use crate::middleware::panicked;
 use crate::upload::Upload;
 use crate::{ApiError, health};
+use portolan_listener::Slot;
 
 /// The gate that all requests pass. Until the daemon opens it, it answers that the daemon is starting.
 ///

@@ -16,8 +16,8 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::slots::Slot;
 use crate::ApiError;
+use portolan_listener::Slot;
 
 /// How long the rest of the request is drained. Closing earlier would reset the connection, and lose the answer.
 const DRAINED_FOR: Duration = Duration::from_secs(5);

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::divergence::{Divergence, Side};
 use crate::clock::now_ms;
 use crate::group::Group;
-use crate::log::LogStore;
 use crate::runs::{self, RunRecord};
+use portolan_store::log::LogStore;
 
 /// What a member says of its history. It travels as JSON, so that a release can add fields.
 #[derive(Debug, Serialize, Deserialize)]

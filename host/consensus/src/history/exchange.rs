@@ -13,11 +13,11 @@ use portolan_store::MemberId;
 use super::account::{Account, Witness};
 use crate::confirmed::{self, patience};
 use crate::error::StartError;
-use crate::log::LogStore;
 use crate::member::{Member, SILENCE, WeakMember};
 use crate::options::RaftOptions;
 use crate::peers::link::{Link, LinkError};
 use crate::peers::message::Question;
+use portolan_store::log::LogStore;
 
 const TOPIC: &str = "history";
 /// The pause between two rounds, unless an election may be near.

@@ -12,8 +12,8 @@ use rustls::pki_types::ServerName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::peers::dial;
 use crate::tls::clocks;
+use portolan_transport::dial;
 
 /// Longer than a member waits for a leader, so that its answer arrives.
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -14,10 +14,10 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
 use super::answer;
-use super::frame::{Direction, Frame, NOT_AGREED, Part};
 use super::link::LinkError;
 use super::message::{Hello, HelloReply, Message};
-use super::wire::{self, FRAGMENTS_SINCE};
+use portolan_transport::wire::{self, FRAGMENTS_SINCE};
+use portolan_transport::{Direction, Frame, NOT_AGREED, Part};
 
 /// Once so many bytes of requests wait for replies, all but the shortest wait for the window, like one long frame.
 const CROWDED: usize = 128 << 10;

@@ -21,11 +21,11 @@ use portolan_store::{
 };
 
 use super::answer::{decode, encode};
-use super::frame::{Direction, Frame, NOT_AGREED, Part};
 use super::message::*;
 use crate::error::Error;
 use crate::membership_change::MembershipChange;
 use crate::versions::Versions;
+use portolan_transport::{Direction, Frame, NOT_AGREED, Part};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures");
 

@@ -11,15 +11,15 @@ use portolan_tls::MemberName;
 use tokio::runtime::Handle;
 
 use super::connection::Connection;
-use super::dial;
 use super::message::{Caller, Hello, HelloReply, Message};
-use super::place::Place;
-use super::window::Rate;
 use crate::error::Error;
 use crate::group::Group;
 use crate::telemetry::Telemetry;
 use crate::tls::credentials::Tls;
 use crate::within::within;
+use portolan_transport::Place;
+use portolan_transport::Rate;
+use portolan_transport::dial;
 
 /// A member that does not accept a connection within this time counts as down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -12,31 +12,18 @@
 //!
 //! Connections are over TLS, and both sides present certificates of the group. Where only administrators of
 //! every member can connect ([`crate::Tls`]), they are in clear, and begin with an HTTP/1.1 upgrade at
-//! [`PEER_PATH`].
+//! [`crate::PEER_PATH`].
 //!
-//! [`frame`] is the wire format, [`wire`] sends long frames in fragments within a [`window`], [`message`] has the
-//! requests and replies, and [`answer`] what replies are wrapped in. [`link`] is the client side, with its
-//! [`connection`], [`dial`] and [`place`]; [`server`] is the server side. [`network`] is the adapter for openraft, and
-//! [`piggyback`] saves some of its messages.
+//! The crate `portolan-transport` carries the frames. [`message`] has the requests and replies, and [`answer`] what
+//! replies are wrapped in. [`link`] is the client side, with its [`connection`]; [`server`] is the server side.
+//! [`network`] is the adapter for openraft, and [`piggyback`] saves some of its messages.
 
 pub(crate) mod answer;
 mod connection;
-pub(crate) mod dial;
-pub(crate) mod frame;
 #[cfg(test)]
 mod frozen;
 pub(crate) mod link;
 pub(crate) mod message;
 pub(crate) mod network;
 mod piggyback;
-mod place;
 pub(crate) mod server;
-mod window;
-mod wire;
-
-/// The path of the upgrade.
-pub const PEER_PATH: &str = "/raft/peer";
-/// The code of the API's error for a request in clear to a member that only speaks TLS.
-pub const TLS_REQUIRED: &str = "tls_required";
-/// What a connection in clear is upgraded to: frames, whatever protocol the members agree on in them.
-pub const PEER_PROTOCOL: &str = "portolan-peer/1";

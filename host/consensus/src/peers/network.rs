@@ -26,9 +26,9 @@ use super::message::{InstallSnapshot, Message, PreVote, SnapshotPiece};
 use super::piggyback::piggyback;
 use crate::error::Error;
 use crate::group::Group;
-use crate::log::payload_bytes;
 use crate::options::RaftOptions;
 use crate::telemetry::Telemetry;
+use portolan_store::log::payload_bytes;
 
 /// For the reply to entries that have arrived. A follower's disk may stall for longer than a heartbeat.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);

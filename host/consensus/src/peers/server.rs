@@ -20,14 +20,14 @@ use tokio_rustls::server::TlsStream;
 use tracing::Instrument as _;
 
 use super::answer::encode;
-use super::frame::{Direction, Frame};
 use super::message::{
     Answer, Forward, ForwardReply, Hello, HelloReply, InstallSnapshot, Join, JoinReply, Message,
     PreVote, PullSnapshot, PulledPiece, Question, SnapshotPiece, Welcome,
 };
-use super::wire;
 use crate::error::Error;
 use crate::member::Member;
+use portolan_transport::wire;
+use portolan_transport::{Direction, Frame};
 
 /// The state of one connection.
 #[derive(Default)]

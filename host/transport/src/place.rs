@@ -2,7 +2,7 @@
 
 /// Where one member is dialled.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
+pub struct Place {
     /// The address that the group knows.
     known: String,
     /// Where the member was before, until it has answered at the known address: an operator can tell the group
@@ -11,19 +11,21 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    pub(crate) fn new(known: String) -> Self {
+    /// A member at this address.
+    pub fn new(known: String) -> Self {
         Self {
             known,
             earlier: None,
         }
     }
 
-    pub(crate) fn known(&self) -> &str {
+    /// The address that the group knows.
+    pub fn known(&self) -> &str {
         &self.known
     }
 
     /// All addresses to dial.
-    pub(crate) fn addresses(&self) -> Vec<String> {
+    pub fn addresses(&self) -> Vec<String> {
         let earlier = self.earlier.iter();
         std::iter::once(&self.known)
             .chain(earlier)
@@ -32,7 +34,7 @@ impl Place {
     }
 
     /// The group knows the member at this address now.
-    pub(crate) fn moves_to(&mut self, addr: &str) {
+    pub fn moves_to(&mut self, addr: &str) {
         if self.known == addr {
             return;
         }
@@ -43,7 +45,7 @@ impl Place {
     }
 
     /// The member has answered at this address.
-    pub(crate) fn answers_at(&mut self, addr: &str) {
+    pub fn answers_at(&mut self, addr: &str) {
         if self.known == addr {
             self.earlier = None;
         }

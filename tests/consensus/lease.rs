@@ -1,18 +1,9 @@
 //! Linearizable reads that trust the leader's lease.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
-
-mod common;
-
 use std::sync::mpsc;
 use std::time::Duration;
 
-use common::{Node, bind, directory, trio, with_two_more};
+use crate::common::{Node, bind, directory, trio, with_two_more};
 use portolan_consensus::{Consistency, Error, RaftOptions, ReadMode, Space, StartMode};
 use tokio::runtime::Runtime;
 

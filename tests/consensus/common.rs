@@ -1,7 +1,5 @@
 //! Members in one process, over real sockets and real disks.
 
-#![allow(dead_code, unreachable_pub, reason = "each test binary uses its part")]
-
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::path::Path;
@@ -24,15 +22,15 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 /// A member and the listener that other members reach it at.
-pub struct Node {
-    pub member: Member,
+pub(crate) struct Node {
+    pub(crate) member: Member,
     registry: prometheus::Registry,
     listener: JoinHandle<()>,
     hang_up: Arc<Notify>,
 }
 
 impl Node {
-    pub async fn start(
+    pub(crate) async fn start(
         listener: TcpListener,
         id: Option<MemberId>,
         data: &Path,
@@ -62,17 +60,17 @@ impl Node {
     }
 
     /// Ends the connections that other members have opened to it. They can open new ones.
-    pub fn hang_up(&self) {
+    pub(crate) fn hang_up(&self) {
         self.hang_up.notify_waiters();
     }
 
-    pub async fn stop(self) {
+    pub(crate) async fn stop(self) {
         self.member.shutdown().await.unwrap();
         self.listener.abort();
         let _ = self.listener.await;
     }
 
-    pub async fn put(&self, key: &str, value: &str) -> Revision {
+    pub(crate) async fn put(&self, key: &str, value: &str) -> Revision {
         self.member
             .txn(Txn::new().put(Space::User, key, value.to_owned()))
             .await
@@ -80,7 +78,7 @@ impl Node {
             .revision
     }
 
-    pub async fn get(&self, key: &str) -> Option<String> {
+    pub(crate) async fn get(&self, key: &str) -> Option<String> {
         let record = self
             .member
             .get(Space::User, key, Consistency::Linearizable)
@@ -90,7 +88,7 @@ impl Node {
     }
 
     /// How many requests of this `kind` it has sent to other members, with any outcome.
-    pub fn asked_peers(&self, kind: &str) -> u64 {
+    pub(crate) fn asked_peers(&self, kind: &str) -> u64 {
         let families = self.registry.gather();
         let requests = families
             .iter()
@@ -105,7 +103,7 @@ impl Node {
             .sum::<f64>() as u64
     }
 
-    pub async fn leads(&self) {
+    pub(crate) async fn leads(&self) {
         let mut leadership = self.member.leadership();
         tokio::time::timeout(
             Duration::from_secs(10),
@@ -118,7 +116,10 @@ impl Node {
 }
 
 /// Tries until it succeeds.
-pub async fn eventually<T>(what: &str, mut check: impl AsyncFnMut() -> Result<T, String>) -> T {
+pub(crate) async fn eventually<T>(
+    what: &str,
+    mut check: impl AsyncFnMut() -> Result<T, String>,
+) -> T {
     let mut reason = String::new();
     for _ in 0..1_500 {
         match check().await {
@@ -131,7 +132,7 @@ pub async fn eventually<T>(what: &str, mut check: impl AsyncFnMut() -> Result<T,
 }
 
 /// Waits until the log id called `name` in the metrics is past `index`.
-pub async fn metric_above(node: &Node, name: &str, index: u64) {
+pub(crate) async fn metric_above(node: &Node, name: &str, index: u64) {
     for _ in 0..500 {
         let metrics = serde_json::to_value(node.member.metrics()).unwrap();
         if metrics[name]["index"].as_u64() > Some(index) {
@@ -177,11 +178,11 @@ async fn listen(listener: TcpListener, member: Member, hang_up: Arc<Notify>) {
     }
 }
 
-pub async fn bind() -> TcpListener {
+pub(crate) async fn bind() -> TcpListener {
     TcpListener::bind("127.0.0.1:0").await.unwrap()
 }
 
-pub async fn rebind(addr: &str) -> TcpListener {
+pub(crate) async fn rebind(addr: &str) -> TcpListener {
     for _ in 0..200 {
         if let Ok(listener) = TcpListener::bind(addr).await {
             return listener;
@@ -191,15 +192,15 @@ pub async fn rebind(addr: &str) -> TcpListener {
     panic!("{addr} stays taken");
 }
 
-pub fn directory() -> TempDir {
+pub(crate) fn directory() -> TempDir {
     tempfile::tempdir().unwrap()
 }
 
-pub async fn solo(data: &Path) -> Node {
+pub(crate) async fn solo(data: &Path) -> Node {
     solo_at(bind().await, data).await
 }
 
-pub async fn solo_at(listener: TcpListener, data: &Path) -> Node {
+pub(crate) async fn solo_at(listener: TcpListener, data: &Path) -> Node {
     let raft = RaftOptions::default();
     let node = Node::start(listener, None, data, StartMode::Bootstrap, raft)
         .await
@@ -209,7 +210,7 @@ pub async fn solo_at(listener: TcpListener, data: &Path) -> Node {
 }
 
 /// Three voters; the first leads.
-pub async fn trio(raft: RaftOptions) -> (Vec<Node>, Vec<TempDir>) {
+pub(crate) async fn trio(raft: RaftOptions) -> (Vec<Node>, Vec<TempDir>) {
     let dir = directory();
     let (listener, start) = (bind().await, StartMode::Bootstrap);
     let first = Node::start(listener, Some(1), dir.path(), start, raft.clone())
@@ -222,7 +223,7 @@ pub async fn trio(raft: RaftOptions) -> (Vec<Node>, Vec<TempDir>) {
 
 /// Grows the group of one, `first`, to three members, with `first` as the leader. The directories are those
 /// of the other two.
-pub async fn with_two_more(first: Node, raft: RaftOptions) -> (Vec<Node>, Vec<TempDir>) {
+pub(crate) async fn with_two_more(first: Node, raft: RaftOptions) -> (Vec<Node>, Vec<TempDir>) {
     first.leads().await;
     let (mut nodes, mut dirs) = (vec![first], Vec::new());
     for id in [2, 3] {

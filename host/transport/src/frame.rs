@@ -8,7 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// The protocol of the frames with which two members agree on one.
-pub(crate) const NOT_AGREED: u8 = 0;
+pub const NOT_AGREED: u8 = 0;
 const HEADER: usize = 20;
 /// Where the part of a frame begins that its checksum covers.
 const CHECKED: usize = 8;
@@ -17,14 +17,17 @@ pub(super) const MAX_BODY: usize = 256 << 20;
 
 /// Whether a frame is a request or a reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Direction {
+pub enum Direction {
+    /// From the member that has opened the connection.
     Request,
+    /// To that member.
     Reply,
 }
 
 /// Which part of a message a frame has ([`super::wire`]). Protocol 1 only has whole ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Part {
+pub enum Part {
+    /// All of it.
     Whole = 0,
     /// A fragment, and more follow under the same id.
     More = 1,
@@ -38,20 +41,24 @@ pub(crate) enum Part {
 
 /// One frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Frame {
+pub struct Frame {
     /// Chosen by the requester; the reply carries the same.
     pub id: u64,
-    /// Which message it is ([`super::message`]).
+    /// Which message it is.
     pub kind: u8,
     /// The protocol that the two members have agreed on, or [`NOT_AGREED`].
     pub protocol: u8,
+    /// Request or reply.
     pub direction: Direction,
+    /// The whole message, or which part of it.
     pub part: Part,
+    /// The message, or the fragment.
     pub body: Bytes,
 }
 
 impl Frame {
-    pub(crate) fn encode(&self) -> Bytes {
+    /// The bytes on the wire.
+    pub fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(HEADER + self.body.len());
         // A body is at most `MAX_BODY` long, which fits.
         bytes.put_u32(self.body.len() as u32);
@@ -71,7 +78,7 @@ impl Frame {
     }
 
     /// Reads one frame; none if the connection has ended cleanly.
-    pub(crate) async fn read(io: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
+    pub async fn read(io: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
         let mut header = [0; HEADER];
         match io.read_exact(&mut header).await {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),

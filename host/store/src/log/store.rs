@@ -5,36 +5,31 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
+use crate::raft::{Entry, LogId, TypeConfig, Vote};
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
-use portolan_store::raft::{Entry, LogId, TypeConfig, Vote};
 use raft_log::api::raft_log_writer::RaftLogWriter;
 use tokio::sync::oneshot;
 
+use super::LogError;
 use super::codec::{StoredLogId, StoredPayload, StoredVote};
-use super::flush::{SharedLog, Waiter};
+use super::flush::{Fsyncs, SharedLog, Waiter};
 use super::inventory::{self, InventoryWriter};
 use super::open::{self, Location};
-use crate::error::StartError;
-use crate::telemetry::Telemetry;
 
 /// The most that one replication message carries, unless a single entry is larger.
 const MAX_BATCH_BYTES: u64 = 4 << 20;
 
 /// The durable log. Clones share it.
 #[derive(Clone)]
-pub(crate) struct LogStore {
+pub struct LogStore {
     log: Arc<SharedLog>,
     was_torn: bool,
 }
 
 impl LogStore {
-    /// Opens the log and recovers it: see [`open::open`].
-    pub(crate) fn open(
-        at: &Location,
-        file_bytes: u64,
-        telemetry: Arc<Telemetry>,
-    ) -> Result<Self, StartError> {
+    /// Opens the log and recovers it. A torn last record is cut off.
+    pub fn open(at: &Location, file_bytes: u64, fsyncs: Fsyncs) -> Result<Self, LogError> {
         let end = || {
             let last = inventory::list(&at.dir).ok()?.pop()?;
             Some(last.start + last.bytes)
@@ -42,46 +37,46 @@ impl LogStore {
         let found = end();
         let (log, writer) = open::open(at, file_bytes)?;
         Ok(Self {
-            log: Arc::new(SharedLog::new(log, writer, telemetry)),
+            log: Arc::new(SharedLog::new(log, writer, fsyncs)),
             was_torn: end() < found,
         })
     }
 
     /// Whether an incomplete record was cut off when the log was opened.
-    pub(crate) fn was_torn(&self) -> bool {
+    pub fn was_torn(&self) -> bool {
         self.was_torn
     }
 
     /// The entry at an index; none if the log does not have it, or cannot read it.
-    pub(crate) fn entry(&self, index: u64) -> Option<Entry> {
+    pub fn entry(&self, index: u64) -> Option<Entry> {
         self.read(index, index.checked_add(1)?, u64::MAX)
             .ok()?
             .pop()
     }
 
     /// Whom this member has promised to follow.
-    pub(crate) fn vote(&self) -> Option<Vote> {
+    pub fn vote(&self) -> Option<Vote> {
         self.log
             .with(|log| log.log_state().vote().map(|vote| vote.0))
     }
 
     /// The writer of the inventory, which says what the log must contain.
-    pub(crate) fn inventory(&self) -> Arc<InventoryWriter> {
+    pub fn inventory(&self) -> Arc<InventoryWriter> {
         self.log.inventory()
     }
 
     /// The last entry that was purged.
-    pub(crate) fn purged(&self) -> Option<LogId> {
+    pub fn purged(&self) -> Option<LogId> {
         self.log.with(|log| log.log_state().purged().map(|id| id.0))
     }
 
     /// The last entry.
-    pub(crate) fn last(&self) -> Option<LogId> {
+    pub fn last(&self) -> Option<LogId> {
         self.log.with(|log| log.log_state().last().map(|id| id.0))
     }
 
     /// The log's size on disk, in bytes.
-    pub(crate) fn disk_bytes(&self) -> u64 {
+    pub fn disk_bytes(&self) -> u64 {
         self.log.with(|log| log.on_disk_size())
     }
 
@@ -95,7 +90,7 @@ impl LogStore {
 
     /// Appends an entry to a log that no Raft core uses, and returns when it is on disk.
     #[cfg(test)]
-    pub(crate) async fn append_by_hand(&self, entry: Entry) -> io::Result<()> {
+    pub async fn append_by_hand(&self, entry: Entry) -> io::Result<()> {
         let record = (StoredLogId(entry.log_id), StoredPayload(entry.payload));
         self.log.with(|log| log.append([record]))?;
         self.flush().await
@@ -184,7 +179,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                     log.commit(StoredLogId(committed))?;
                 }
                 // No append may follow. A member that is killed now must still know what it has acknowledged, to
-                // notice a group that has lost it ([`crate::history`]).
+                // notice a group that has lost it.
                 if Some(committed) == last {
                     log.flush(false, None)?;
                 }

@@ -14,13 +14,17 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::{PEER_PATH, PEER_PROTOCOL, TLS_REQUIRED};
-
+/// The path of the upgrade.
+pub const PEER_PATH: &str = "/raft/peer";
+/// The code of the API's error for a request in clear to a member that only speaks TLS.
+pub const TLS_REQUIRED: &str = "tls_required";
+/// What a connection in clear is upgraded to: frames, whatever protocol the members agree on in them.
+pub const PEER_PROTOCOL: &str = "portolan-peer/1";
 /// How much is read of the response of a server that does not switch to the protocol.
 const LONGEST_REFUSAL: usize = 4096;
 
 /// Opens a connection over TLS to the member of this name.
-pub(crate) async fn secure(
+pub async fn secure(
     addr: &str,
     name: ServerName<'static>,
     config: &Arc<ClientConfig>,
@@ -33,7 +37,7 @@ pub(crate) async fn secure(
 }
 
 /// Whether a connection failed because of the certificate that was presented there.
-pub(crate) fn is_stranger(error: &io::Error) -> bool {
+pub fn is_stranger(error: &io::Error) -> bool {
     let tls = error
         .get_ref()
         .and_then(|inner| inner.downcast_ref::<rustls::Error>());
@@ -47,7 +51,7 @@ pub(crate) fn is_stranger(error: &io::Error) -> bool {
 /// with the address behind that name.
 ///
 /// The error is of the kind [`ErrorKind::Unsupported`] if the member only speaks TLS.
-pub(crate) async fn upgrade(addr: &str) -> io::Result<TokioIo<hyper::upgrade::Upgraded>> {
+pub async fn upgrade(addr: &str) -> io::Result<TokioIo<hyper::upgrade::Upgraded>> {
     let stream = TcpStream::connect(addr).await?;
     let behind = stream.peer_addr()?.to_string();
     let mut response = ask_to_upgrade(stream, addr).await?;

@@ -8,9 +8,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::raft::{TypeConfig, Vote};
 use openraft::vote::{RaftLeaderId, RaftVote};
 use parking_lot::Mutex;
-use portolan_store::raft::{TypeConfig, Vote};
 use raft_log::api::raft_log_writer::RaftLogWriter;
 use raft_log::chunked_wal::Config;
 use raft_log::codeq::OffsetSize;
@@ -180,7 +180,7 @@ impl Inventory {
 }
 
 /// Maintains the inventory of an open log.
-pub(crate) struct InventoryWriter {
+pub struct InventoryWriter {
     path: PathBuf,
     /// The length at which a file is closed and the next one begins.
     file_bytes: u64,
@@ -262,7 +262,7 @@ impl InventoryWriter {
     }
 
     /// Writes the inventory if it has changed; returns when it is on disk.
-    pub(crate) fn write(&self) -> io::Result<()> {
+    pub fn write(&self) -> io::Result<()> {
         let mut written = self.written.lock();
         let synced = self.synced.lock().clone();
         if *written == synced {

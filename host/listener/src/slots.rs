@@ -20,7 +20,7 @@ const CLOSES_WITHIN: Duration = Duration::from_millis(100);
 const WARNS_EVERY: Duration = Duration::from_secs(60);
 
 /// The connections of one listener.
-pub(super) struct Slots {
+pub struct Slots {
     /// Is asked for each new connection: an operator can change the limit of a running process.
     limit: fn() -> usize,
     table: Mutex<Table>,
@@ -62,13 +62,14 @@ impl Table {
 }
 
 impl Slots {
-    pub(super) fn new(limit: fn() -> usize) -> Arc<Self> {
+    /// Slots for as many connections as `limit` says at the time.
+    pub fn new(limit: fn() -> usize) -> Arc<Self> {
         let table = Mutex::default();
         Arc::new(Self { limit, table })
     }
 
     /// A slot for a new connection; none if all are busy.
-    pub(super) async fn admit(self: &Arc<Self>) -> Option<Arc<Slot>> {
+    pub async fn admit(self: &Arc<Self>) -> Option<Arc<Slot>> {
         let limit = (self.limit)();
         loop {
             {
@@ -90,7 +91,7 @@ impl Slots {
     }
 
     /// Closes the connection that has been idle for longest; none if no connection is idle.
-    pub(super) async fn evict(&self) -> Option<()> {
+    pub async fn evict(&self) -> Option<()> {
         let (_, oldest) = self.table.lock().idle.pop_first()?;
         oldest.evicted.cancel();
         let _ = timeout(CLOSES_WITHIN, oldest.closed.cancelled()).await;
@@ -99,7 +100,7 @@ impl Slots {
 }
 
 /// The slot of one connection, until it is dropped.
-pub(crate) struct Slot {
+pub struct Slot {
     slots: Arc<Slots>,
     signals: Arc<Signals>,
     /// Locked after the table, never before it.
@@ -116,12 +117,12 @@ enum Usage {
 
 impl Slot {
     /// Returns when the connection is to be closed at once.
-    pub(crate) async fn evicted(&self) {
+    pub async fn evicted(&self) {
         self.signals.evicted.cancelled().await;
     }
 
     /// Tells one idle period from the next; none while it is busy.
-    pub(super) fn idle_period(&self) -> Option<u64> {
+    pub fn idle_period(&self) -> Option<u64> {
         match *self.usage.lock() {
             Usage::Idle(turn) => Some(turn),
             Usage::Busy(_) => None,
@@ -129,12 +130,12 @@ impl Slot {
     }
 
     /// Keeps the connection for a client's request. None if it was evicted, or only spare slots are left.
-    pub(super) fn for_client(self: &Arc<Self>) -> Option<Busy> {
+    pub fn for_client(self: &Arc<Self>) -> Option<Busy> {
         self.occupy(|table| table.busy < table.limit - table.limit.div_ceil(SPARE))
     }
 
     /// Keeps the connection for another member, a probe, or a request that was let in. None if it was evicted.
-    pub(crate) fn for_member(self: &Arc<Self>) -> Option<Busy> {
+    pub fn for_member(self: &Arc<Self>) -> Option<Busy> {
         self.occupy(|_| true)
     }
 
@@ -167,11 +168,11 @@ impl Drop for Slot {
 }
 
 /// A connection is not evicted while this lives.
-pub(crate) struct Busy(Arc<Slot>);
+pub struct Busy(Arc<Slot>);
 
 impl Busy {
     /// Whether it may last for as long as its client likes. Streams leave slots to short requests.
-    pub(super) fn may_stream(&self) -> bool {
+    pub fn may_stream(&self) -> bool {
         let table = self.0.slots.table.lock();
         let is_shared = matches!(*self.0.usage.lock(), Usage::Busy(2..));
         is_shared || table.busy <= table.limit - 2 * (table.limit / SPARE)

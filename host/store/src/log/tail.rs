@@ -37,7 +37,7 @@ pub(super) fn cut_unwritten(path: &Path) -> io::Result<bool> {
 pub(super) fn has_beginning(path: &Path) -> io::Result<bool> {
     match RaftLogRecord::<LogTypes>::decode(io::BufReader::new(File::open(path)?)) {
         Ok(_) => Ok(true),
-        Err(error) if portolan_store::machine::is_damage(&error) => Ok(false),
+        Err(error) if crate::machine::is_damage(&error) => Ok(false),
         Err(error) => Err(error),
     }
 }

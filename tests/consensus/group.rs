@@ -1,19 +1,10 @@
 //! The guarantees of a group, across restarts, membership changes and lost disks.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
-
-mod common;
-
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use common::{Node, bind, directory, metric_above, rebind, solo, solo_at, trio};
+use crate::common::{Node, bind, directory, metric_above, rebind, solo, solo_at, trio};
 use portolan_consensus::{
     Consistency, Error, RaftOptions, Revision, Scan, Space, StartError, StartMode, Txn, WatchError,
 };

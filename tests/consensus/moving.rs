@@ -1,18 +1,9 @@
 //! Members move to other addresses, and copies of them are told apart.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
-
-mod common;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use common::{Node, bind, directory, eventually, rebind, solo, solo_at, trio};
+use crate::common::{Node, bind, directory, eventually, rebind, solo, solo_at, trio};
 use portolan_consensus::{MemberId, RaftOptions, Relocation, StartError, StartMode};
 use tokio::net::TcpListener;
 

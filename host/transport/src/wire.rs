@@ -1,7 +1,7 @@
 //! Frames on one connection, so that a short one never waits for a long one.
 //!
 //! A long frame travels in fragments, which take turns with those of other long frames. The receiver sends receipts,
-//! and only a [`Window`] of fragments is without one. Short frames pass at once. A member that does not speak
+//! and only a window of fragments is without one. Short frames pass at once. A member that does not speak
 //! [`FRAGMENTS_SINCE`] gets every frame whole.
 
 use std::collections::{HashMap, VecDeque};
@@ -20,7 +20,7 @@ use super::frame::{Direction, Frame, MAX_BODY, Part, invalid};
 use super::window::{MIN_FRAGMENT, Rate, Window};
 
 /// The first protocol that has fragments.
-pub(super) const FRAGMENTS_SINCE: u8 = 2;
+pub const FRAGMENTS_SINCE: u8 = 2;
 /// Data that stands still for this long has stopped. TCP has sent a lost packet several times by then.
 const STALL: Duration = Duration::from_secs(10);
 /// How many long frames take turns; further ones wait.
@@ -31,7 +31,7 @@ const QUEUE: usize = 256;
 const BUFFER: usize = 64 << 10;
 
 /// Splits a connection. The task ends when all senders are gone and their frames are written.
-pub(super) fn open<Io: AsyncRead + AsyncWrite + Send + 'static>(
+pub fn open<Io: AsyncRead + AsyncWrite + Send + 'static>(
     io: Io,
 ) -> (Sender, Receiver<ReadHalf<Io>>, JoinHandle<io::Result<()>>) {
     let (read, write) = tokio::io::split(io);
@@ -56,24 +56,24 @@ struct Shared {
 
 /// The connection has ended.
 #[derive(Debug)]
-pub(super) struct Closed;
+pub struct Closed;
 
 /// The sending half of a connection.
 #[derive(Clone)]
-pub(super) struct Sender {
+pub struct Sender {
     queue: mpsc::Sender<Bytes>,
     shared: Arc<Shared>,
 }
 
 impl Sender {
     /// Whether a frame is too long to be sent in one piece.
-    pub(super) fn is_long(&self, frame: &Frame) -> bool {
+    pub fn is_long(&self, frame: &Frame) -> bool {
         let fitting = || self.transfers().window.fragment_bytes(Instant::now());
         frame.body.len() > MIN_FRAGMENT && frame.body.len() > fitting()
     }
 
     /// Queues a frame. With `is_paced` it waits for the window, if its protocol has fragments.
-    pub(super) async fn send(&self, frame: Frame, is_paced: bool) -> Result<(), Closed> {
+    pub async fn send(&self, frame: Frame, is_paced: bool) -> Result<(), Closed> {
         if !is_paced || frame.protocol < FRAGMENTS_SINCE || self.is_closed() {
             return self.queue.send(frame.encode()).await.map_err(|_| Closed);
         }
@@ -83,7 +83,7 @@ impl Sender {
     }
 
     /// Stops sending a frame. The receiver drops what it has of it.
-    pub(super) fn abandon(&self, id: u64) {
+    pub fn abandon(&self, id: u64) {
         let mut transfers = self.transfers();
         if let Some(frame) = transfers.outgoing.iter_mut().find(|frame| frame.id == id) {
             (frame.part, frame.body) = (Part::Abandoned, Bytes::new());
@@ -92,7 +92,7 @@ impl Sender {
     }
 
     /// Whether fragments of a frame with this id are on their way, in either direction.
-    pub(super) fn carries(&self, id: u64) -> bool {
+    pub fn carries(&self, id: u64) -> bool {
         let transfers = self.transfers();
         transfers.outgoing.iter().any(|frame| frame.id == id)
             || transfers.window.has(id)
@@ -100,7 +100,7 @@ impl Sender {
     }
 
     /// Whether fragments are on their way, and have not stalled.
-    pub(super) fn is_transferring(&self) -> bool {
+    pub fn is_transferring(&self) -> bool {
         let transfers = self.transfers();
         let receiving = (!transfers.incoming.is_empty()).then_some(transfers.heard);
         let moved = transfers.window.waits_since().max(receiving);
@@ -108,16 +108,17 @@ impl Sender {
     }
 
     /// How long ago anything arrived.
-    pub(super) fn silence(&self) -> Duration {
+    pub fn silence(&self) -> Duration {
         self.transfers().heard.elapsed()
     }
 
     /// How fast fragments have been sent lately.
-    pub(super) fn rate(&self) -> Option<Rate> {
+    pub fn rate(&self) -> Option<Rate> {
         self.transfers().window.rate(Instant::now())
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    /// Whether nothing can be sent any more.
+    pub fn is_closed(&self) -> bool {
         self.queue.is_closed()
     }
 
@@ -127,14 +128,14 @@ impl Sender {
 }
 
 /// The receiving half of a connection. Long frames are only sent while it is read.
-pub(super) struct Receiver<R> {
+pub struct Receiver<R> {
     io: BufReader<R>,
     shared: Arc<Shared>,
 }
 
 impl<R: AsyncRead + Unpin> Receiver<R> {
     /// The next whole frame; none if the connection has ended cleanly.
-    pub(super) async fn next(&mut self) -> io::Result<Option<Frame>> {
+    pub async fn next(&mut self) -> io::Result<Option<Frame>> {
         while let Some(frame) = Frame::read(&mut self.io).await? {
             let is_part = frame.part != Part::Whole;
             let whole = self.shared.transfers.lock().take(frame, Instant::now())?;

@@ -16,7 +16,7 @@ use tokio_rustls::server::TlsStream;
 use super::certificates::Certificates;
 
 /// A connection after its handshake.
-pub(super) enum Caller {
+pub enum Caller {
     /// Another member, with a certificate of a trusted authority.
     Member(TlsStream<TcpStream>),
     /// A client of the API.
@@ -24,17 +24,15 @@ pub(super) enum Caller {
 }
 
 /// Why a handshake failed.
-pub(super) struct Failed {
+pub struct Failed {
     /// The name of the member that was wanted, if the caller wanted to speak as one.
-    pub(super) as_member: Option<String>,
-    pub(super) error: io::Error,
+    pub as_member: Option<String>,
+    /// Why it failed.
+    pub error: io::Error,
 }
 
 /// Shakes hands with the configuration for what the caller asks for.
-pub(super) async fn shake(
-    stream: TcpStream,
-    certificates: &Certificates,
-) -> Result<Caller, Failed> {
+pub async fn shake(stream: TcpStream, certificates: &Certificates) -> Result<Caller, Failed> {
     let of_client = |error| Failed {
         as_member: None,
         error,
@@ -66,14 +64,14 @@ pub(super) async fn shake(
 }
 
 /// The common name in the certificate of a client that has presented one.
-pub(super) fn common_name(stream: &TlsStream<TcpStream>) -> Option<Arc<str>> {
+pub fn common_name(stream: &TlsStream<TcpStream>) -> Option<Arc<str>> {
     let (_, connection) = stream.get_ref();
     let own = connection.peer_certificates()?.first()?;
     Some(Facts::of(own).ok()?.common_name?.into())
 }
 
 /// Whether the client has chosen HTTP/2.
-pub(super) fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
+pub fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
     let (_, connection) = stream.get_ref();
     connection.alpn_protocol() == Some(b"h2".as_slice())
 }
@@ -86,7 +84,7 @@ const CROWDED: usize = 4;
 /// Counts the connections that have not said yet what they want, by network. So the handshakes of a stranger leave room
 /// for others, and a few places for each of its neighbours.
 #[derive(Clone)]
-pub(super) struct Waiting {
+pub struct Waiting {
     /// The most from one network.
     limit: usize,
     networks: Arc<Mutex<HashMap<IpAddr, Network>>>,
@@ -100,7 +98,8 @@ struct Network {
 }
 
 impl Waiting {
-    pub(super) fn new(limit: usize) -> Self {
+    /// Allows so many for each network.
+    pub fn new(limit: usize) -> Self {
         Self {
             limit,
             networks: Arc::default(),
@@ -108,7 +107,7 @@ impl Waiting {
     }
 
     /// A place for one more connection from this address, until it is dropped; none if there are too many.
-    pub(super) fn admit(&self, from: IpAddr) -> Option<Place> {
+    pub fn admit(&self, from: IpAddr) -> Option<Place> {
         let from = from.to_canonical();
         let mut networks = self.networks.lock();
         let network = networks.entry(network(from)).or_default();
@@ -128,7 +127,7 @@ impl Waiting {
 }
 
 /// A connection's place among those that wait.
-pub(super) struct Place {
+pub struct Place {
     waiting: Waiting,
     from: IpAddr,
 }

@@ -6,16 +6,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_store::machine;
+use crate::machine;
 use raft_log::RaftLog;
 use raft_log::api::raft_log_writer::RaftLogWriter;
 
+use super::LogError;
 use super::codec::{StoredLogId, StoredVote};
 use super::flush::LogTypes;
 use super::inventory::{self, Inventory, InventoryWriter, LogFile, Loss};
 use super::tail;
-use crate::data_dir::{DataDir, MemberFile};
-use crate::error::StartError;
 
 /// Entries in memory, so that replication and apply rarely read the disk.
 const CACHE_ENTRIES: usize = 4_096;
@@ -23,7 +22,7 @@ const CACHE_ENTRIES: usize = 4_096;
 const CACHE_BYTES: usize = 16 << 20;
 
 /// Where the log is stored.
-pub(crate) struct Location {
+pub struct Location {
     /// The directory of its files.
     pub dir: PathBuf,
     /// The file that says what the log must contain.
@@ -39,15 +38,15 @@ pub(crate) struct Location {
 pub(super) fn open(
     at: &Location,
     file_bytes: u64,
-) -> Result<(RaftLog<LogTypes>, InventoryWriter), StartError> {
+) -> Result<(RaftLog<LogTypes>, InventoryWriter), LogError> {
     let known = inventory::read(&at.inventory).map_err(|error| {
         if machine::is_damage(&error) {
             at.damaged(at.inventory.clone(), error.to_string())
         } else {
-            StartError::io("read", &at.inventory)(error)
+            LogError::io("read", &at.inventory)(error)
         }
     })?;
-    let read = |error| StartError::io("read the log in", &at.dir)(error);
+    let read = |error| LogError::io("read the log in", &at.dir)(error);
     let present = inventory::list(&at.dir).map_err(read)?;
     if known.is_none() && present.is_empty() && at.must_exist {
         return Err(at.damaged(at.dir.clone(), "its files are missing".into()));
@@ -61,7 +60,7 @@ pub(super) fn open(
         return Err(at.lost(loss));
     }
 
-    std::fs::create_dir_all(&at.dir).map_err(StartError::io("create", &at.dir))?;
+    std::fs::create_dir_all(&at.dir).map_err(LogError::io("create", &at.dir))?;
     let mut log = match open_files(&at.dir, file_bytes) {
         Err(error)
             if machine::is_damage(&error) && cut_tail(&at.dir, &present).map_err(read)? =>
@@ -75,10 +74,10 @@ pub(super) fn open(
     if let Some(loss) = missing_entries(&log, &known, &present).map_err(read)? {
         return Err(at.lost(loss));
     }
-    let write = |error| StartError::io("write the log in", &at.dir)(error);
+    let write = |error| LogError::io("write the log in", &at.dir)(error);
     restore_vote(&mut log, &known).map_err(write)?;
     let writer = InventoryWriter::start(at.inventory.clone(), file_bytes, &log)
-        .map_err(StartError::io("write", &at.inventory))?;
+        .map_err(LogError::io("write", &at.inventory))?;
     Ok((log, writer))
 }
 
@@ -154,32 +153,23 @@ fn restore_vote(log: &mut RaftLog<LogTypes>, known: &Inventory) -> io::Result<()
 }
 
 impl Location {
-    pub(crate) fn of(dir: &DataDir, file: &MemberFile) -> Self {
-        Self {
-            dir: dir.log(),
-            inventory: dir.log_inventory(),
-            data: dir.path().to_path_buf(),
-            must_exist: file.has_log,
-        }
-    }
-
-    fn damaged(&self, file: PathBuf, reason: String) -> StartError {
-        StartError::DamagedLog {
+    fn damaged(&self, file: PathBuf, reason: String) -> LogError {
+        LogError::Damaged {
             file,
             data: self.data.clone(),
             reason,
         }
     }
 
-    fn lost(&self, loss: Loss) -> StartError {
+    fn lost(&self, loss: Loss) -> LogError {
         self.damaged(inventory::path_of(&self.dir, loss.file), loss.reason)
     }
 
     /// Names the file that `raft-log` reports.
-    fn refused(&self, error: &io::Error) -> StartError {
+    fn refused(&self, error: &io::Error) -> LogError {
         if !machine::is_damage(error) {
             let error = io::Error::new(error.kind(), error.to_string());
-            return StartError::io("open the log in", &self.dir)(error);
+            return LogError::io("open the log in", &self.dir)(error);
         }
         let reason = error.to_string();
         let chunk = reason

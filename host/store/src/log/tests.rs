@@ -3,34 +3,37 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::raft::{Command, Entry, LogId, Payload, TypeConfig};
+use crate::{Space, Txn};
 use futures_util::FutureExt;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::vote::{RaftLeaderId, RaftVote};
-use portolan_store::raft::{Command, Entry, LogId, Payload, TypeConfig};
-use portolan_store::{Space, Txn};
 
+use super::LogError;
 use super::{Location, LogStore};
-use crate::error::StartError;
-use crate::telemetry::Telemetry;
 
 const ENTRIES: u64 = 12;
 
 /// Opens the log in `dir` without an inventory.
-fn open(dir: &Path) -> Result<LogStore, StartError> {
+fn open(dir: &Path) -> Result<LogStore, LogError> {
     let _ = std::fs::remove_file(dir.join("log.json"));
     open_known(dir, 1 << 20)
 }
 
 /// Opens the log in `dir` with the inventory that is beside its files.
-fn open_known(dir: &Path, file_bytes: u64) -> Result<LogStore, StartError> {
-    let telemetry = Telemetry::register(&prometheus::Registry::new()).unwrap();
+fn open_known(dir: &Path, file_bytes: u64) -> Result<LogStore, LogError> {
+    let fsyncs = super::Fsyncs {
+        seconds: prometheus::Histogram::with_opts(prometheus::HistogramOpts::new("fsyncs", "s"))
+            .unwrap(),
+        are_skipped: false,
+    };
     let at = Location {
         dir: dir.to_path_buf(),
         inventory: dir.join("log.json"),
         data: dir.to_path_buf(),
         must_exist: false,
     };
-    LogStore::open(&at, file_bytes, Arc::new(telemetry))
+    LogStore::open(&at, file_bytes, fsyncs)
 }
 
 fn entry(index: u64) -> Entry {
@@ -132,7 +135,7 @@ async fn a_flipped_bit_anywhere_is_refused_with_the_file_and_the_way_out() {
         bytes[byte] ^= 1 << (byte % 8);
         std::fs::write(&file, bytes).unwrap();
         match open(dir.path()) {
-            Err(error @ StartError::DamagedLog { .. }) => {
+            Err(error @ LogError::Damaged { .. }) => {
                 let text = error.to_string();
                 assert!(text.contains(file.to_str().unwrap()), "byte {byte}: {text}");
                 assert!(text.contains("--join"), "byte {byte}: {text}");
@@ -204,7 +207,7 @@ fn refused(whole: &Path, spoil: impl FnOnce(&Path)) -> String {
     spoil(copy.path());
     let before = files(copy.path());
     match open_known(copy.path(), 250) {
-        Err(error @ StartError::DamagedLog { .. }) => {
+        Err(error @ LogError::Damaged { .. }) => {
             assert_eq!(files(copy.path()), before, "a file was removed");
             error.to_string()
         }
@@ -306,7 +309,7 @@ async fn a_vote_that_went_with_the_tail_is_kept() {
     let mut log = open_known(dir.path(), 1 << 20).unwrap();
     append(&mut log, 0).await;
     let leader = openraft::alias::LeaderIdOf::<TypeConfig>::new(7, 3);
-    let vote = portolan_store::raft::Vote::from_leader_id(leader, false);
+    let vote = crate::raft::Vote::from_leader_id(leader, false);
     log.save_vote(&vote).await.unwrap();
     log.inventory().write().unwrap();
     drop(log);

@@ -7,8 +7,8 @@
 
 use std::io::{self, Read, Write};
 
+use crate::raft::{LogId, Payload, TypeConfig, Vote};
 use openraft::vote::{RaftLeaderId, RaftVote};
-use portolan_store::raft::{LogId, Payload, TypeConfig, Vote};
 use raft_log::codeq::{Decode, Encode};
 
 /// Version of [`StoredPayload`]'s encoding.
@@ -74,7 +74,7 @@ impl StoredPayload {
 }
 
 /// About how many bytes an entry with this payload takes.
-pub(crate) fn payload_bytes(payload: &Payload) -> u64 {
+pub fn payload_bytes(payload: &Payload) -> u64 {
     const OVERHEAD: u64 = 128;
     match payload {
         Payload::Normal(command) => OVERHEAD + command.0.bytes(),
@@ -122,8 +122,8 @@ fn damaged(reason: String) -> io::Error {
 mod tests {
     use std::sync::Arc;
 
-    use portolan_store::raft::Command;
-    use portolan_store::{Space, Txn};
+    use crate::raft::Command;
+    use crate::{Space, Txn};
 
     use super::*;
 

@@ -9,17 +9,15 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
+use crate::raft::TypeConfig;
 use openraft::storage::IOFlushed;
 use parking_lot::{Condvar, Mutex};
-use portolan_store::raft::TypeConfig;
 use raft_log::RaftLog;
 use raft_log::api::raft_log_writer::RaftLogWriter;
 use tokio::sync::oneshot;
 
 use super::codec::{StoredLogId, StoredPayload, StoredVote};
 use super::inventory::{InventoryWriter, Look};
-use crate::telemetry::Telemetry;
-use crate::unsound::Defect;
 
 /// The types that `raft-log` works with.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -74,7 +72,15 @@ struct Flusher {
     queue: Mutex<Queue>,
     idle: Condvar,
     inventory: Arc<InventoryWriter>,
-    telemetry: Arc<Telemetry>,
+    fsyncs: Fsyncs,
+}
+
+/// What becomes of the log's fsyncs.
+pub struct Fsyncs {
+    /// Gets the duration of each, in seconds.
+    pub seconds: prometheus::Histogram,
+    /// Leaves them out: a defect that the fault suite must find. No daemon has it.
+    pub are_skipped: bool,
 }
 
 /// The log and its group commit.
@@ -84,16 +90,12 @@ pub(super) struct SharedLog {
 }
 
 impl SharedLog {
-    pub(super) fn new(
-        log: RaftLog<LogTypes>,
-        inventory: InventoryWriter,
-        telemetry: Arc<Telemetry>,
-    ) -> Self {
+    pub(super) fn new(log: RaftLog<LogTypes>, inventory: InventoryWriter, fsyncs: Fsyncs) -> Self {
         let flusher = Flusher {
             queue: Mutex::default(),
             idle: Condvar::new(),
             inventory: Arc::new(inventory),
-            telemetry,
+            fsyncs,
         };
         Self {
             log: Arc::new(Mutex::new(log)),
@@ -153,7 +155,7 @@ fn begin(flusher: &Arc<Flusher>, log: &Arc<Mutex<RaftLog<LogTypes>>>) {
             waiters,
             began: Instant::now(),
         };
-        let sync = !Defect::AcknowledgesBeforeFsync.is_present();
+        let sync = !under_way.flusher.fsyncs.are_skipped;
         if let Err(error) = locked.flush(sync, Some(under_way)) {
             // The waiters were notified when `UnderWay` was dropped.
             tracing::error!(%error, "cannot write the raft log; this member stops");
@@ -175,7 +177,7 @@ pub(crate) struct UnderWay {
 impl raft_log::Callback for UnderWay {
     fn send(mut self, result: io::Result<()>) {
         let took = self.began.elapsed().as_secs_f64();
-        self.flusher.telemetry.log_fsync_seconds.observe(took);
+        self.flusher.fsyncs.seconds.observe(took);
         let look = std::mem::take(&mut self.look);
         let result = result.and_then(|()| self.flusher.inventory.on_disk(look));
         if let Err(error) = &result {

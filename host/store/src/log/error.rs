@@ -1,0 +1,47 @@
+//! Why the log cannot be opened.
+
+use std::path::PathBuf;
+
+/// Why the log cannot be opened, in a sentence for the operator.
+#[derive(Debug, thiserror::Error)]
+pub enum LogError {
+    /// The log is damaged before its end: acknowledged entries may be lost on this member.
+    #[error(
+        "the Raft log is damaged in {}: {reason}. It is not served. In a group: remove this member with \
+         POST /change-membership on another one, empty {} and start it with --join <another member>. \
+         Alone: restore {} from a backup",
+        file.display(), data.display(), data.display()
+    )]
+    Damaged {
+        /// The damaged file.
+        file: PathBuf,
+        /// The data directory.
+        data: PathBuf,
+        /// What the log found.
+        reason: String,
+    },
+    /// The system refused access to a file or directory. This says nothing about the data in it.
+    #[error("cannot {action} {}{}", path.display(), crate::machine::remedy(source))]
+    Io {
+        /// What was tried, as a verb.
+        action: &'static str,
+        /// The file or directory.
+        path: PathBuf,
+        /// The system's error.
+        source: std::io::Error,
+    },
+}
+
+impl LogError {
+    pub(super) fn io(
+        action: &'static str,
+        path: impl Into<PathBuf>,
+    ) -> impl FnOnce(std::io::Error) -> LogError {
+        let path = path.into();
+        move |source| LogError::Io {
+            action,
+            path,
+            source,
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! Frames between two members, whatever they mean.
+//!
+//! [`dial`] opens a connection, at one of the addresses of a [`Place`]. [`wire`] carries [`Frame`]s over it, the long
+//! ones in fragments, and measures its [`Rate`].
+
+#![forbid(unsafe_code)]
+
+pub mod dial;
+mod frame;
+mod place;
+mod window;
+pub mod wire;
+
+pub use frame::{Direction, Frame, NOT_AGREED, Part};
+pub use place::Place;
+pub use window::Rate;
