@@ -9,6 +9,7 @@ use std::path::Path;
 use openraft::alias;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use openraft::vote::{RaftLeaderId, RaftVote};
+use portolan_store::log::LogStore;
 use portolan_store::raft::{LogId, TypeConfig, Vote};
 use portolan_store::{Checkpoint, ClusterId, MemberId, MemberNode, Revision, State};
 
@@ -18,7 +19,6 @@ use crate::options::RaftOptions;
 use crate::refounding::{self, NewGroup};
 use crate::telemetry::Telemetry;
 use crate::versions::Versions;
-use portolan_store::log::LogStore;
 
 /// The stopped directory of a member whose group has lost its majority. It stays locked until this is
 /// dropped.
@@ -243,6 +243,7 @@ impl fmt::Display for Recovery {
 mod tests {
     use std::collections::BTreeMap;
 
+    use openraft::storage::IOFlushed;
     use portolan_store::raft::{Entry, Membership, Payload};
     use portolan_store::{Consistency, Incarnation, Space, Txn};
 
@@ -260,7 +261,7 @@ mod tests {
         member.shutdown().await.unwrap();
         drop(member);
         // The last thing in the log: member 2 becomes a voter, which it never confirmed.
-        let stuck = Recovery::examine(data.path()).await.unwrap();
+        let mut stuck = Recovery::examine(data.path()).await.unwrap();
         let mut nodes: BTreeMap<_, _> = stuck
             .state
             .membership
@@ -274,7 +275,10 @@ mod tests {
             log_id: LogId::new(*stuck.last.committed_leader_id(), stuck.last.index + 1),
             payload: Payload::Membership(joint),
         };
-        stuck.log.append_by_hand(entry).await.unwrap();
+        stuck.log.append([entry], IOFlushed::noop()).await.unwrap();
+        // Saving a vote waits for the disk.
+        let vote = stuck.log.vote().unwrap();
+        stuck.log.save_vote(&vote).await.unwrap();
         drop(stuck);
         let member = start(data.path()).await;
         member.ready().await.unwrap_err();

@@ -88,14 +88,6 @@ impl LogStore {
             .map_err(|_| io::Error::other("the log's thread has ended"))?
     }
 
-    /// Appends an entry to a log that no Raft core uses, and returns when it is on disk.
-    #[cfg(test)]
-    pub async fn append_by_hand(&self, entry: Entry) -> io::Result<()> {
-        let record = (StoredLogId(entry.log_id), StoredPayload(entry.payload));
-        self.log.with(|log| log.append([record]))?;
-        self.flush().await
-    }
-
     fn read(&self, from: u64, to: u64, max_bytes: u64) -> io::Result<Vec<Entry>> {
         self.log.with(|log| {
             let mut entries = Vec::new();
