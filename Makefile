@@ -1,7 +1,8 @@
 # Three commands matter: `make run`, `make check` and `make test`. Every build is one of the whole workspace: with `-p`,
 # cargo would choose other features for some dependencies, and build all that needs them once more.
 
-PLUGINS   := powerdns alidns cloudflare digitalocean dnspod hetzner huaweicloud rfc2136 route53 even-slots drain hot-slots
+# The plugins in Rust. The build of host/wasm/included finds them in the same way, and embeds them in the program.
+PLUGINS   := $(patsubst plugins/%/src/manifest.json,%,$(wildcard plugins/*/src/manifest.json))
 DIST      := plugins/dist
 WASM      := wasm32-wasip2
 # One process per test where cargo-nextest is installed, cargo's own runner otherwise.
@@ -27,7 +28,7 @@ CLIPPY    := --config 'build.rustc-workspace-wrapper="clippy-driver"'
 export PROPTEST_RNG_SEED ?= 1
 test: export PORTOLAN_FAULTS_SEED ?= $(PROPTEST_RNG_SEED)
 
-.PHONY: $(SUITES) program daemon screenshots openapi package package-test upgrade-test
+.PHONY: $(SUITES) program daemon screenshots openapi package package-test upgrade-test install-test
 .PHONY: check touched-tests rust-tests both-runs other-programs python-packages client-tools
 .PHONY: run test conformance examples wit fuzz doc sdk fixtures simulate faults bench gate lint format licences linters plugins guests targets packages powerdns valkey fmt clean
 
@@ -111,6 +112,12 @@ upgrade-test: packages
 	cargo build --workspace --bin portolan --test command
 	old=$(if $(OLD),$(abspath $(OLD)),$$(tests/last-release.sh $(LAST_RELEASE))) && PORTOLAN_OLD_BIN=$$old \
 	  cargo test --workspace --test command --test blackbox upgrades::rolling -- --ignored --nocapture
+
+## `cargo install` builds the last commit in an empty home, and that program changes a record at PowerDNS. The gate does
+## not include it.
+install-test: daemon
+	program=$$(tests/install.sh) && PORTOLAN_BIN=$$program \
+	  cargo test --workspace --test command --test blackbox plugins_included::the_bare_program
 
 daemon: packages plugins program
 
@@ -229,7 +236,7 @@ guests: plugins
 	cargo build --target $(WASM) --profile plugin $(patsubst %,-p portolan-%,$(PLUGINS) sandbox-guest sandbox-guest-policy)
 
 ## A .deb, an .rpm and an SBOM, in target/dist. `make package FORMATS=deb` needs no rpmbuild.
-package: plugins
+package: targets
 	cargo build --locked --release --workspace --bin portolan
 	host/portolan/package/build.sh target/dist $(or $(FORMATS),deb rpm)
 

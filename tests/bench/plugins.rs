@@ -33,7 +33,7 @@ pub(crate) struct Plugins {
     pub(crate) calls: Vec<Calls>,
     /// Resident megabytes of a member without plugins, and with 100.
     pub(crate) idle_mb: [f64; 2],
-    /// From the start with the twelve included plugins and a cold cache until the member is ready.
+    /// From the start with the files of all included plugins and a cold cache until the member is ready.
     pub(crate) ready_ms: f64,
     pub(crate) reads: Vec<Reads>,
 }
@@ -153,8 +153,9 @@ async fn idle_mb(home: &Path, count: usize) -> f64 {
     member.start_ready().await;
     tokio::time::sleep(SETTLE).await;
     let resident = member.running().resident_bytes();
-    let listed = member.client().get("/api/v1/plugins").await.body;
-    assert_eq!(listed.matches(r#""state":"ready""#).count(), count);
+    let listed = member.client().get("/api/v1/plugins").await.json();
+    let listed = listed["plugins"].as_array().unwrap().iter();
+    assert_eq!(listed.filter(|it| it["loaded_at"].is_u64()).count(), count);
     resident as f64 / 1e6
 }
 
@@ -250,7 +251,7 @@ impl Plugins {
         let [none, hundred] = self.idle_mb;
         println!("\nan idle member has {none:.0} MB without plugins, and {hundred:.0} MB with 100");
         println!(
-            "with twelve plugins and a cold cache, it is ready after {:.0} ms",
+            "with all plugins as files and a cold cache, it is ready after {:.0} ms",
             self.ready_ms
         );
     }

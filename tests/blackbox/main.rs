@@ -57,6 +57,7 @@ mod plugin_group;
 mod plugin_registry;
 mod plugin_trust;
 mod plugins;
+mod plugins_included;
 mod redis_by_hand;
 mod redis_clusters;
 mod redis_engine;

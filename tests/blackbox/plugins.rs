@@ -6,10 +6,17 @@ use portolan_tests::{Client, Daemon, built_plugins, eventually};
 use serde_json::Value;
 use tempfile::TempDir;
 
-pub(crate) async fn plugins(client: &Client) -> Result<Vec<Value>, String> {
+pub(crate) async fn listed(client: &Client) -> Result<Vec<Value>, String> {
     let reply = client.send("GET", "/api/v1/plugins", &[], "").await?;
     let list = reply.json()["plugins"].as_array().cloned();
     list.ok_or_else(|| format!("no list: {} {}", reply.status, reply.body))
+}
+
+/// The plugins that are files, or installed.
+pub(crate) async fn plugins(client: &Client) -> Result<Vec<Value>, String> {
+    let mut list = listed(client).await?;
+    list.retain(|it| it["included"] != true || it["file"] != "" || it["accepted"].is_object());
+    Ok(list)
 }
 
 /// Waits until the plugin of this file is in this state; returns it.

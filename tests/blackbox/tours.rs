@@ -18,7 +18,7 @@ use self::machine::{FAILED, Machine, ROOT};
 /// Commands that no tour runs, and why.
 const NOT_RUN: [(&str, &str); 4] = [
     ("make run", "the tours begin with it"),
-    ("make plugins", "the plugins are built already"),
+    ("make targets", "they are installed already"),
     ("make test", "it runs the tours"),
     (
         "portolan webhook test",

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 from commands import PACKAGE, run
-from harness import PLUGINS, PORTOLAN
+from harness import PORTOLAN
 
 
 def pytest_configure():
@@ -15,10 +15,9 @@ def pytest_configure():
 
 @pytest.fixture(scope="session")
 def build(tmp_path_factory):
-    """Builds a revision into a new directory. With one plugin, because a debug build is slow to compile them."""
+    """Builds a revision into a new directory."""
     folder = tmp_path_factory.mktemp("packages")
-    shutil.copy(PLUGINS / "powerdns.wasm", folder)
-    options = {"PORTOLAN": str(PORTOLAN), "PORTOLAN_PLUGIN_FILES": str(folder), "PACKAGE_COMPRESSION": "none"}
+    options = {"PORTOLAN": str(PORTOLAN), "PACKAGE_COMPRESSION": "none"}
 
     def build(revision):
         run(PACKAGE / "build.sh", folder / revision, "deb", "rpm", PACKAGE_REVISION=revision, **options)

@@ -27,7 +27,7 @@ IMAGE_VARIABLES = dict(re.findall(r"^ENV (\w+)=(\S+)$", (PACKAGE / "Containerfil
 
 
 def make_image(root, daemon):
-    """What the Containerfile's last stage has, without plugins, and with the libraries of this machine's programs."""
+    """What the pods need of the Containerfile's last stage, with this machine's libraries and BusyBox as the shell."""
     programs = {"usr/bin/portolan": daemon, "bin/busybox": shutil.which("busybox"), "setpriv": shutil.which("setpriv")}
     libraries = re.findall(r"/(\S+) \(0x", run("sh", "-c", 'ldd "$@" || true', "ldd", *programs.values()))
     copied = {path: f"/{path}" for path in [*libraries, "etc/ssl/certs/ca-certificates.crt"]}

@@ -9,10 +9,10 @@ import yaml
 from commands import PACKAGE, run
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
-from harness import ROOT
+from harness import PLUGINS, ROOT
 
 
-def test_both_packages_have_completions_manuals_plugins_and_monitoring(packages, unpacked):
+def test_both_packages_have_completions_manuals_and_monitoring(packages, unpacked):
     in_rpm = run("rpm", "--dbpath", packages / "db", "--query", "--list", "--package", *packages.glob("*.rpm")).split()
     for file in [
         "bash-completion/completions/portolan",
@@ -21,7 +21,6 @@ def test_both_packages_have_completions_manuals_plugins_and_monitoring(packages,
         "man/man1/portolan-serve.1.gz",
         "doc/portolan/LICENSE",
         "doc/portolan/docs/runbook.md",
-        "portolan/plugins/powerdns.wasm",
         "portolan/monitoring/alerts.yml",
         "portolan/monitoring/grafana/portolan-members.json",
     ]:
@@ -45,10 +44,10 @@ def test_the_sbom_is_valid_and_describes_what_is_shipped(unpacked):
     components = [bill["metadata"]["component"], *bill["components"]]
     by_name = {component["name"]: component for component in components}
     assert {"wasmtime", "openraft", "ring", "wit-bindgen"} <= by_name.keys()
-    assert not {"portolan-tests", "proptest", "serde_derive", "windows-sys", "portolan-route53"} & by_name.keys()
+    assert not {"portolan-tests", "proptest", "serde_derive", "windows-sys", "portolan-sandbox-guest"} & by_name.keys()
     assert [component["name"] for component in components if "licenses" not in component] == []
-    for name, file in {"portolan": "bin/portolan", "portolan-powerdns": "share/portolan/plugins/powerdns.wasm"}.items():
-        digest = hashlib.sha256((unpacked / "usr" / file).read_bytes()).hexdigest()
+    for name, file in {"portolan": unpacked / "usr/bin/portolan", "portolan-drain": PLUGINS / "drain.wasm"}.items():
+        digest = hashlib.sha256(file.read_bytes()).hexdigest()
         assert by_name[name]["hashes"] == [{"alg": "SHA-256", "content": digest}]
     needed = {reference for entry in bill["dependencies"] for reference in entry["dependsOn"]}
     assert needed == {component["bom-ref"] for component in bill["components"]}
@@ -56,6 +55,6 @@ def test_the_sbom_is_valid_and_describes_what_is_shipped(unpacked):
 
 def test_the_image_has_the_versions_of_the_workspace():
     toolchain = tomllib.loads((ROOT / "rust-toolchain.toml").read_text())["toolchain"]["channel"]
-    assert f"/rust:{toolchain}-alpine" in (PACKAGE / "Containerfile").read_text()
+    assert f"/rust:{toolchain}-bookworm" in (PACKAGE / "Containerfile").read_text()
     version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
     assert yaml.safe_load((PACKAGE / "kubernetes/kustomization.yaml").read_text())["images"][0]["newTag"] == version

@@ -1,6 +1,5 @@
 """The packages from installation to removal, under a real systemd."""
 
-import json
 import re
 import shutil
 
@@ -55,11 +54,11 @@ def check_confinement(machine):
 
 def run_a_plugin(machine):
     """The plugin is compiled, runs, and gets an answer to its request: from the daemon, the only server here."""
-    state = "/api/v1/plugins/powerdns"
-    eventually("the plugin", lambda: json.loads(machine.call("GET", state))["state"] == "ready", seconds=300)
     url = "http://127.0.0.1:8420"
     binding = {"plugin": "powerdns", "settings": {"url": url}, "credentials": {"api-key": "not-needed"}}
-    machine.call("PUT", "/api/v1/dns/providers/other", binding | {"hosts": [url], "zones": ["other.test"]})
+    binding |= {"hosts": [url], "zones": ["other.test"]}
+    # On a busy machine, the compiler takes longer than the first request waits.
+    eventually("the binding", lambda: machine.call("PUT", "/api/v1/dns/providers/other", binding), seconds=300)
     machine.shell("echo 'www 60 A 192.0.2.1' | portolan dns records import - --zone other.test")
     answered = 'portolan_plugin_http_requests_total{outcome="ok",plugin="powerdns"}'
     eventually("its request", lambda: answered in machine.call("GET", "/metrics"))
@@ -108,7 +107,7 @@ def test_the_rpm_is_installed_upgraded_and_erased(machine):
 
 
 def test_systemd_supervises_a_member_that_speaks_tls(machine):
-    machine.shell("dpkg --install /packages/1/*.deb; rm /usr/share/portolan/plugins/*")
+    machine.shell("dpkg --install /packages/1/*.deb")
     machine.shell(f"""sed -i 's/^listen = .*8420"/listen = "0.0.0.0:8420"\\nadvertise = "127.0.0.1:8420"/' {CONFIG}""")
     exports = machine.shell(f"runuser -u portolan -- portolan init --config {CONFIG}")
     drop_ins = "/etc/systemd/system/portolan.service.d"

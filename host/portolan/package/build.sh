@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Packs a daemon and its plugins, which are already built, as a .deb and an .rpm with an SBOM.
+# Packs a daemon that is already built as a .deb and an .rpm with an SBOM.
 #
 #   PORTOLAN               the daemon, which must run on this machine [target/release/portolan]
-#   PORTOLAN_PLUGIN_FILES  the directory of plugins [plugins/dist]
+#   PORTOLAN_PLUGIN_FILES  a directory of plugins to pack beside those that the daemon includes [none]
 #   PACKAGE_REVISION       the number behind the version [1]
 #   PACKAGE_MAINTAINER     NAME <ADDRESS> [a placeholder]
 #   PACKAGE_COMPRESSION    xz, or none for tests [xz]
@@ -21,13 +21,11 @@ root=$(realpath "$here/../../..")
 output=$(realpath -m "$1")
 formats=("${@:2}")
 daemon=${PORTOLAN:-$root/target/release/portolan}
-plugins=("${PORTOLAN_PLUGIN_FILES:-$root/plugins/dist}"/*.wasm)
 revision=${PACKAGE_REVISION:-1}
 compression=${PACKAGE_COMPRESSION:-xz}
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || date +%s)}
 
 [ -x "$daemon" ] || fail "there is no daemon at $daemon: run 'make package', or set PORTOLAN"
-[ -f "${plugins[0]}" ] || fail "there is no ${plugins[0]}: run 'make plugins', or set PORTOLAN_PLUGIN_FILES"
 for format in "${formats[@]}"; do
   case $format in
     deb) command -v dpkg-shlibdeps >/dev/null || fail "a .deb needs the package dpkg-dev" ;;
@@ -57,7 +55,8 @@ stage() {
   local share=$tree/usr/share
   install -d "$tree/usr/bin" "$share/man/man1" "$share/doc/portolan"
   strip -o "$tree/usr/bin/portolan" "$daemon"
-  install -D -m 644 -t "$share/portolan/plugins" "${plugins[@]}"
+  install -d "$share/portolan/plugins"
+  [ -z "${PORTOLAN_PLUGIN_FILES:-}" ] || install -m 644 -t "$share/portolan/plugins" "$PORTOLAN_PLUGIN_FILES"/*.wasm
   install -D -m 644 -t "$tree/etc/portolan" "$here/portolan.toml" "$root/examples/lines.txt"
   put usr/lib/systemd/system/portolan.service <"$here/portolan.service"
   put usr/lib/sysusers.d/portolan.conf <"$here/sysusers.conf"
@@ -71,7 +70,8 @@ stage() {
 
   cp -r --no-preserve=mode "$root/examples/monitoring" "$share/portolan"
   cp -r --no-preserve=mode "$root"/{README.md,CHANGELOG.md,LICENSE,docs} "$share/doc/portolan"
-  python3 "$here/sbom.py" "$tree/usr/bin/portolan" "${plugins[@]}" | put usr/share/portolan/sbom.cdx.json
+  "$daemon" plugin extract "$work/included" >/dev/null
+  python3 "$here/sbom.py" "$tree/usr/bin/portolan" "$work"/included/*.wasm | put usr/share/portolan/sbom.cdx.json
   find "$tree" -exec touch --date "@$SOURCE_DATE_EPOCH" {} +
 }
 

@@ -49,6 +49,7 @@ const LOCAL: &[&str] = &[
     "key export",
     "key import",
     "plugin compile",
+    "plugin extract",
     "plugin keygen",
     "plugin sign",
     "plugin verify",

@@ -241,6 +241,7 @@ async fn start(
         are_required: config.plugins_require_signature,
     };
     let plugins = Plugins::open_signed(sandbox, config.plugins, signers).await?;
+    plugins.include(portolan_included::COMPONENTS)?;
     let mode = config.plugins_trust;
     let trust = PluginTrust::new(member.clone(), plugins.clone(), mode, &own_data);
     let engines = Engines::new(&format!("portolan-{}", member.id()));

@@ -11,6 +11,7 @@ mod cluster_nodes;
 pub mod config;
 mod contract_options;
 pub mod daemon;
+mod extract;
 mod first_steps;
 mod init;
 mod journal;

@@ -17,6 +17,7 @@ use portolan_session::terminal::print;
 use prometheus::Registry;
 use serde_json::json;
 
+use crate::extract::Extract;
 use crate::options::Options;
 use crate::signing::{Keygen, Sign, Verify};
 use crate::telemetry::{self, LogOptions};
@@ -32,6 +33,8 @@ const THIS_PROGRAM: &str = "/proc/self/exe";
 pub enum PluginCommand {
     /// Compile plugins into the cache of a daemon, so that its next start has them at once
     Compile(Compile),
+    /// Write the plugins that this program includes to files
+    Extract(Extract),
     /// Make a key that signs plugins, and print its public key
     Keygen(Keygen),
     /// Sign a plugin: write FILE.minisig, which minisign verifies, too
@@ -70,6 +73,7 @@ impl PluginCommand {
     pub fn run(self, connection: &Connection) -> anyhow::Result<()> {
         match self {
             Self::Compile(command) => command.run(),
+            Self::Extract(command) => command.run(),
             Self::Keygen(command) => command.run(),
             Self::Sign(command) => command.run(),
             Self::Verify(command) => command.run(),

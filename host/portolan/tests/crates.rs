@@ -23,7 +23,7 @@ const CRATES: &str = "
     dns/adoption dns/cocoa dns/cocoa-wire dns/steering dns/connections dns/changes dns/records dns/steering-store
     dns/proposals dns/lines dns/verify dns/health dns/survivor dns/nameserver dns/dnssec dns/line-data dns/networks dns/model
     clusters/shards clusters/engine
-    wasm/trust wasm/sandbox
+    wasm/included wasm/trust wasm/sandbox
     group/kv group/access group/backup group/keyring group/consensus group/store group/transport
     wire/rdata wire/tsig wire/credentials
     base/outbound base/tls base/seal base/trace base/tables base/text base/address base/types

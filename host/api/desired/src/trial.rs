@@ -61,6 +61,12 @@ impl Providers for TrialProviders {
         }))
     }
 
+    async fn prepare(&self, plugin: &str) {
+        if self.version(plugin).is_none() {
+            self.installed.prepare(plugin).await;
+        }
+    }
+
     async fn adopt(&self, plugin: &str, binding: &BindingName) -> Result<(), ConnectError> {
         self.installed.adopt(plugin, binding).await
     }

@@ -64,6 +64,7 @@ impl Policies for Plugins {
         binding: &str,
         settings: &Value,
     ) -> Result<(), PolicyFailure> {
+        self.prepare(policy).await;
         let policy = self.policy(policy, binding)?;
         let valid = policy.validate(settings).await;
         valid.map_err(|error| PolicyFailure::Settings(error.to_string()))
@@ -77,6 +78,7 @@ impl Policies for Plugins {
         settings: &Value,
         budget: Budget,
     ) -> Result<Plan, PolicyFailure> {
+        self.prepare(policy).await;
         let policy = self.policy(policy, binding)?;
         let plan = policy.plan(snapshot, settings, budget).await;
         plan.map_err(|error| PolicyFailure::Failed(error.to_string()))

@@ -32,6 +32,10 @@ impl Providers for PluginProviders {
         connect_to(&plugin, unsealed)
     }
 
+    async fn prepare(&self, plugin: &str) {
+        self.0.prepare(plugin).await;
+    }
+
     async fn adopt(&self, plugin: &str, binding: &BindingName) -> Result<(), ConnectError> {
         let adopted = self.0.adopt(plugin, format!("the provider {binding}"));
         let refused = |reason| refuse("plugin".to_owned(), reason);

@@ -62,6 +62,9 @@ pub trait Providers: Send + Sync {
     /// and connects it.
     fn connect(&self, binding: UnsealedBinding) -> Result<Arc<dyn DnsProvider>, ConnectError>;
 
+    /// Called before a new binding is connected. Waits a while for a plugin that is compiled on its first use.
+    async fn prepare(&self, _plugin: &str) {}
+
     /// Called before a binding of this plugin is stored. From then on, the group may run no other version of the
     /// plugin than the one that the binding was checked with.
     async fn adopt(&self, _plugin: &str, _binding: &BindingName) -> Result<(), ConnectError> {

@@ -77,6 +77,10 @@ impl Providers for LocalProviders {
         Ok(Arc::new(local))
     }
 
+    async fn prepare(&self, plugin: &str) {
+        self.next.prepare(plugin).await;
+    }
+
     async fn adopt(&self, plugin: &str, binding: &BindingName) -> Result<(), ConnectError> {
         match plugin {
             PLUGIN => Ok(()),

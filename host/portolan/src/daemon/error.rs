@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use portolan_access::OptionError;
 use portolan_consensus::StartError;
 use portolan_health::ProbeSetupError;
-use portolan_sandbox::SetupError;
+use portolan_sandbox::{LoadError, SetupError};
 use portolan_tls::TlsError;
 
 use crate::config::ConfigError;
@@ -29,6 +29,9 @@ pub enum DaemonError {
     /// The plugin host did not start.
     #[error(transparent)]
     Sandbox(#[from] SetupError),
+    /// The program was built with a plugin that it cannot read.
+    #[error("an included plugin is broken")]
+    Included(#[from] LoadError),
     /// Health checks cannot be set up.
     #[error(transparent)]
     Checks(#[from] ProbeSetupError),

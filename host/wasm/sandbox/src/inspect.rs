@@ -83,6 +83,30 @@ const OFFERED: &[&str] = &[
 /// Reads the imports, exports and manifest of `component`, and rejects anything that cannot be a
 /// plugin.
 pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
+    let Outline {
+        export,
+        manifest,
+        imports,
+    } = outline(component)?;
+    Ok(Inspected {
+        export,
+        schema: Schema::compile(&manifest.settings)?,
+        manifest,
+        imports,
+        digest: digest(component),
+        size: component.len(),
+    })
+}
+
+/// What the outermost sections of a component say. It is enough to list a plugin.
+pub(crate) struct Outline {
+    pub(crate) export: Export,
+    pub(crate) manifest: Manifest,
+    pub(crate) imports: Vec<String>,
+}
+
+/// The checks of [`inspect`] that need only the manifest, the imports and the exports.
+pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
     // The parser says this in a dozen lines.
     if !component.starts_with(b"\0asm") {
         let text = "it does not begin with the magic number of WebAssembly";
@@ -173,13 +197,10 @@ pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
             });
         }
     }
-    Ok(Inspected {
+    Ok(Outline {
         export,
-        schema: Schema::compile(&manifest.settings)?,
         manifest,
         imports,
-        digest: digest(component),
-        size: component.len(),
     })
 }
 

@@ -15,9 +15,9 @@
 //! Credentials never enter the sandbox. [`quota`] keeps requests within the vendor's quotas.
 //! `legacy` has what differs in version 0.1.0 of the interfaces.
 //!
-//! [`Plugins`] follows a directory of plugin files, and compiles them in the background. A [`Trust`] can
-//! say which versions run, and [`Signers`] whose signatures they need. No other crate of the daemon
-//! depends on wasmtime.
+//! [`Plugins`] follows a directory of plugin files, and compiles them in the background. It compiles an
+//! [`IncludedComponent`] when that is first used. A [`Trust`] can say which versions run, and [`Signers`] whose
+//! signatures they need. No other crate of the daemon depends on wasmtime.
 
 mod binding;
 mod breaker;
@@ -79,7 +79,8 @@ pub use options::{Limits, SandboxOptions};
 pub use plugin::Plugin;
 pub use portolan_credentials::CredentialAsk;
 pub use registry::{
-    Asks, BreakerStatus, PluginState, PluginStatus, Plugins, Trust, Verdict, plugin_files,
+    Asks, BreakerStatus, IncludedComponent, PluginState, PluginStatus, Plugins, Trust, Verdict,
+    plugin_files,
 };
 pub use sandbox::Sandbox;
 pub use signers::{Package, Signers};

@@ -4,6 +4,7 @@
 //! version is then *chosen*: it runs even if no file has it any more. The others are *held*.
 
 mod files;
+mod included;
 mod status;
 mod trust;
 mod watcher;
@@ -19,8 +20,10 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::files::{Compiling, File, Fingerprint, Loaded};
+use self::included::Included;
 use self::watcher::Watcher;
 pub use self::{
+    included::IncludedComponent,
     status::{Asks, BreakerStatus, PluginState, PluginStatus},
     trust::{Trust, Verdict},
 };
@@ -43,6 +46,7 @@ struct Shared {
     files: Mutex<BTreeMap<String, File>>,
     /// The versions that [`Plugins::choose`] has set, by plugin name.
     chosen: Mutex<BTreeMap<String, Plugin>>,
+    included: OnceLock<Vec<Included>>,
     trust: OnceLock<Weak<dyn Trust>>,
     signers: Signers,
     /// Who has signed the components that were seen, by digest.
@@ -79,6 +83,7 @@ impl Plugins {
             dir: dir.clone(),
             files: Mutex::default(),
             chosen: Mutex::default(),
+            included: OnceLock::new(),
             trust: OnceLock::new(),
             signers,
             signed: Mutex::default(),
@@ -110,8 +115,8 @@ impl Plugins {
         let _ = self.shared.trust.set(trust);
     }
 
-    /// The state of every file in the directory, in the order of file names, and of the chosen versions
-    /// that no file has.
+    /// The state of every file in the directory, in the order of file names, of the chosen versions that no file
+    /// has, and of the included plugins.
     pub fn list(&self) -> Vec<PluginStatus> {
         let files = self.shared.files.lock();
         let holders = files::holders(&files);
@@ -123,15 +128,19 @@ impl Plugins {
         let others = chosen
             .values()
             .filter(|plugin| files::version(&files, plugin.digest()).is_none());
-        let all = of_files.chain(others.map(PluginStatus::without_file));
-        let signed = all.map(|status| {
-            let signer = status.digest.as_ref().and_then(|it| self.signer(it));
-            PluginStatus {
-                signed_by: signer.map(|key| key.to_string()),
-                ..status
+        let others = others.map(PluginStatus::without_file);
+        let mut all: Vec<_> = of_files.chain(others).collect();
+        for included in self.shared.list_included(&files) {
+            if all.iter().all(|it| it.digest != included.digest) {
+                all.push(included);
             }
-        });
-        signed.collect()
+        }
+        for status in &mut all {
+            let digest = status.digest.as_deref().unwrap_or_default();
+            status.signed_by = self.signer(digest).map(|key| key.to_string());
+            status.included = self.shared.included_with(digest).is_some();
+        }
+        all
     }
 
     /// The trusted key that has signed the component with this digest, as far as that is known.
@@ -139,14 +148,24 @@ impl Plugins {
         self.shared.signed.lock().get(digest).copied()
     }
 
-    /// The version of a plugin that runs.
+    /// The version of a plugin that runs. If that is an included one which nobody has used yet, it is compiled in the
+    /// background, and there is none until then.
     pub fn get(&self, name: &str) -> Option<Plugin> {
         let trusted = self.shared.trusted(name);
         let files = self.shared.files.lock();
         if let Some(digest) = trusted {
             // After a change of the trusted version, the one before it goes on until that is loaded.
             let chosen = self.shared.chosen.lock().get(name).cloned();
-            return chosen.or_else(|| files::version(&files, &digest).cloned());
+            let included = || {
+                self.shared
+                    .only_source(&files, &digest)?
+                    .require(&self.shared)
+            };
+            let in_file = || files::version(&files, &digest).cloned();
+            return chosen.or_else(in_file).or_else(included);
+        }
+        if let Some(included) = self.shared.standing_in(&files, name) {
+            return included.require(&self.shared);
         }
         let holder = files::holders(&files).get(name).copied()?;
         files.get(holder)?.plugin(name).cloned()
@@ -187,7 +206,9 @@ impl Plugins {
     pub fn version(&self, digest: &str) -> Option<Plugin> {
         let files = self.shared.files.lock();
         let in_file = files::version(&files, digest).cloned();
-        in_file.or_else(|| self.shared.chosen_version(digest))
+        let included = || self.shared.included_with(digest)?.loaded();
+        let chosen = || self.shared.chosen_version(digest);
+        in_file.or_else(chosen).or_else(included)
     }
 
     /// The file in the directory that has the component with this digest, loaded or not.
@@ -195,6 +216,11 @@ impl Plugins {
         let files = self.shared.files.lock();
         let (name, _) = files.iter().find(|(_, file)| file.contains(digest))?;
         Some(self.shared.dir.as_ref()?.join(name))
+    }
+
+    /// Whether a file or the program has the component with this digest.
+    pub fn has_source(&self, digest: &str) -> bool {
+        self.file_of(digest).is_some() || self.shared.included_with(digest).is_some()
     }
 
     /// Runs this version under its name, as long as the [`Trust`] names a digest for it.
@@ -436,7 +462,9 @@ impl Shared {
         let files = self.files.lock();
         let chosen = self.chosen.lock();
         let is_chosen = |plugin: &&Plugin| chosen.contains_key(&plugin.manifest().name);
-        let others = files::running(&files).filter(|plugin| !is_chosen(plugin));
+        let included = self.loaded_included(&files);
+        let running = files::running(&files).chain(&included);
+        let others = running.filter(|plugin| !is_chosen(plugin));
         let manifests = others.chain(chosen.values()).map(Plugin::manifest);
         let versions = manifests.map(|m| (m.name.as_str(), m.version.as_str()));
         self.sandbox.metrics.loaded(versions);

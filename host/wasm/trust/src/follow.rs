@@ -106,7 +106,7 @@ impl PluginTrust {
     /// Keeps and runs a trusted version.
     async fn bring(&self, trusted: &Trusted) -> Result<(), PluginsError> {
         let digest = trusted.digest.to_string();
-        let loaded = self.plugins.version(&digest);
+        let loaded = self.plugins.prepare_version(&digest).await;
         let is_signed = self.plugins.signer(&digest).is_some();
         if let Some(version) = &loaded
             && self.components.has(trusted.digest, is_signed)
@@ -118,7 +118,7 @@ impl PluginTrust {
         let version = match loaded {
             Some(version) => version,
             // It is being compiled already.
-            None if self.plugins.file_of(&digest).is_some() => return Ok(()),
+            None if self.plugins.has_source(&digest) => return Ok(()),
             None => self.plugins.load(package).await?,
         };
         self.plugins.choose(version);

@@ -110,6 +110,7 @@ mod tests {
             by: "admin".into(),
             at_ms: 1,
             previous: None,
+            replaces_included: false,
         };
         let new = asks(
             json!(["api.example", "http://new.example"]),

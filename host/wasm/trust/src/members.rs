@@ -112,7 +112,7 @@ impl PluginTrust {
         blocking(move || Ok(plugins.check_signature(package)?)).await
     }
 
-    /// A component from the data directory or the plugin directory of this member. It is kept from then on.
+    /// A component from the data directory, the plugin directory or the program of this member. It is kept from then on.
     async fn own(&self, digest: Digest) -> Result<Option<Package>, PluginsError> {
         let (components, plugins) = (Arc::clone(&self.components), self.plugins.clone());
         let file = self.plugins.file_of(&digest.to_string());
@@ -123,7 +123,9 @@ impl PluginTrust {
                 before => before,
             };
             // Its file may have got a signature since.
-            let found = file.and_then(|file| read(&file, digest)).map(check);
+            let found = file.and_then(|file| read(&file, digest));
+            let included = || plugins.included_package(&digest.to_string());
+            let found = found.or_else(included).map(check);
             let package = found.or(before).transpose()?;
             if let Some(package) = &package {
                 components.write(digest, package)?;

@@ -35,6 +35,9 @@ pub struct Trusted {
     pub at_ms: u64,
     /// The component that was trusted before.
     pub previous: Option<Digest>,
+    /// Whether an operator has preferred it to the version in the program. Included versions are not offered then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replaces_included: bool,
 }
 
 impl Document for Trusted {}
@@ -48,15 +51,12 @@ impl Trusted {
             version: manifest.version.clone(),
             kind: version.kind(),
             size: version.size(),
-            asks: Asks {
-                hosts: manifest.hosts.clone(),
-                credentials: manifest.credentials.clone(),
-                settings: manifest.settings.clone(),
-            },
+            asks: manifest.into(),
             imports: version.imports().to_vec(),
             by: by.to_owned(),
             at_ms: now_ms(),
             previous: None,
+            replaces_included: false,
         }
     }
 
@@ -67,6 +67,7 @@ impl Trusted {
             version: Some(self.version),
             description: None,
             file: String::new(),
+            included: false,
             digest: Some(self.digest.to_string()),
             signed_by: None,
             size: Some(self.size),
@@ -83,6 +84,27 @@ impl Trusted {
             failures: 0,
             last_failures: Vec::new(),
             breaker: Vec::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json, to_value};
+
+    use super::*;
+
+    #[test]
+    fn a_record_is_stored_as_before_unless_it_replaces_an_included_plugin() {
+        let mut stored = json!({
+            "digest": "a".repeat(64), "version": "0.1.0", "kind": "dns-provider", "size": 3, "imports": [],
+            "asks": {"hosts": [], "credentials": [], "settings": {}}, "by": "admin", "at_ms": 1, "previous": null,
+        });
+        for replaces in [false, true] {
+            let record: Trusted = from_value(stored.clone()).unwrap();
+            assert_eq!(record.replaces_included, replaces);
+            assert_eq!(to_value(record).unwrap(), stored);
+            stored["replaces_included"] = json!(true);
         }
     }
 }

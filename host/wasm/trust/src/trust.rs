@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use portolan_consensus::documents::{Documents, LostRace as _, Stored, decode, encode};
-use portolan_consensus::{Consistency, Member, Revision, Space, Txn};
+use portolan_consensus::{Consistency, Feature, Member, Revision, Space, Txn};
 use portolan_sandbox::{Package, Plugin, PluginState, PluginStatus, Plugins, Trust, Verdict};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -107,6 +107,12 @@ impl PluginTrust {
             return list;
         }
         for (name, trusted) in self.records(Consistency::Stale).await.unwrap_or_default() {
+            if trusted.replaces_included {
+                let is_in_program = |it: &PluginStatus| it.included && it.file.is_empty();
+                list.retain(|it| {
+                    !(it.name == name && it.state == PluginState::Held && is_in_program(it))
+                });
+            }
             let digest = trusted.digest.to_string();
             let is_listed = list.iter().any(|it| it.digest.as_ref() == Some(&digest));
             if !is_listed && self.plugins.is_awaited(&name) {
@@ -115,6 +121,17 @@ impl PluginTrust {
             }
         }
         list
+    }
+
+    /// Whether this is an included plugin that nothing uses. Members of different releases differ in these.
+    pub fn is_spare(&self, status: &PluginStatus) -> bool {
+        let is_in_program = status.included && status.file.is_empty();
+        is_in_program && status.error.is_none() && self.digest(&status.name).is_none()
+    }
+
+    /// Whether all members are of a release that includes plugins.
+    pub fn is_included_everywhere(&self) -> bool {
+        self.member.has_feature(Feature::IncludedPlugins)
     }
 
     /// The record of a plugin's trusted version, as this member knows it.
@@ -129,7 +146,10 @@ impl PluginTrust {
         if status.state != PluginState::Held {
             return None;
         }
-        let version = self.plugins.version(status.digest.as_ref()?)?;
+        let version = self
+            .plugins
+            .prepare_version(status.digest.as_ref()?)
+            .await?;
         let new = status.version.clone().unwrap_or_default();
         let trusted = self.record(&status.name)?;
         let held = VersionDiff::new(trusted, new, status.asks.as_ref()?, &status.imports);
@@ -217,7 +237,7 @@ impl PluginTrust {
     ) -> Result<Accepted, PluginsError> {
         let package = self.check_signature(package).await?;
         let digest = Digest::of(&package.component);
-        let version = match self.plugins.version(&digest.to_string()) {
+        let version = match self.plugins.prepare_version(&digest.to_string()).await {
             Some(version) => version,
             None => self.plugins.load(package.clone()).await?,
         };
@@ -247,11 +267,22 @@ impl PluginTrust {
             return Err(PluginsError::Minority(members));
         }
         let known = before.as_ref().map(|before| before.document.digest);
-        if known != Some(digest) {
-            let trusted = Trusted {
+        let included = self.plugins.included_digest(name);
+        let replaces_included =
+            included.is_some_and(|it| it != version.digest()) && self.is_included_everywhere();
+        let trusted = match &before {
+            // To accept the version that runs declines the included one.
+            Some(before) if known == Some(digest) => Trusted {
+                replaces_included,
+                ..before.document.clone()
+            },
+            _ => Trusted {
                 previous: known,
+                replaces_included,
                 ..Trusted::new(&version, digest, by)
-            };
+            },
+        };
+        if before.as_ref().is_none_or(|it| it.document != trusted) {
             let read = before.map_or(Revision::ZERO, |before| before.modified);
             self.put(name, &trusted, read).await?;
             // A follower that has not applied the record yet would go back to the version before.
@@ -459,6 +490,7 @@ mod tests {
             by: "the provider ali".into(),
             at_ms: 1,
             previous: None,
+            replaces_included: false,
         };
         let put = group.put("alidns", &trusted, Revision::ZERO);
         put.await.unwrap();

@@ -259,6 +259,7 @@ impl Bindings {
             verify: spec.verify.unwrap_or_default(),
         };
         binding.verify.check()?;
+        self.connections.providers.prepare(&binding.plugin).await;
         self.check_signed_zones(&binding).await?;
         if !binding.verify.is_default() && !self.store.member.has_feature(Feature::Verification) {
             let message = "can be set once all members run this version";

@@ -87,6 +87,8 @@ pub enum Feature {
     LineData,
     /// The history of what people changed in zones.
     ChangeHistory,
+    /// That a trusted plugin replaces an included one, and reports that name included plugins.
+    IncludedPlugins,
 }
 
 impl Feature {
@@ -96,6 +98,7 @@ impl Feature {
             Self::ClusterSafety
             | Self::StoredVoterChange
             | Self::AddressHealth
+            | Self::IncludedPlugins
             | Self::LineData
             | Self::ChangeHistory
             | Self::TransferKeys

@@ -19,7 +19,14 @@ impl ConditionSource for PluginTrust {
     type Error = Infallible;
 
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
-        let installed: Vec<PluginFact> = self.list().await.into_iter().map(Into::into).collect();
+        let facts = self.list().await.into_iter().map(|status| PluginFact {
+            is_spare: self.is_spare(&status),
+            ..status.into()
+        });
+        // An older member would take spare ones for a difference.
+        let are_spares_known = self.is_included_everywhere();
+        let facts = facts.filter(|fact| are_spares_known || !fact.is_spare);
+        let installed: Vec<PluginFact> = facts.collect();
         let failed = failed(member, &installed).into_iter().collect();
         Ok((installed, failed))
     }
@@ -40,6 +47,9 @@ pub struct PluginFact {
     /// Whether it does not run because the group trusts another version.
     #[serde(default)]
     is_held: bool,
+    /// Whether it is included in the program, and unused.
+    #[serde(default)]
+    is_spare: bool,
 }
 
 impl PluginFact {
@@ -71,6 +81,7 @@ impl From<PluginStatus> for PluginFact {
             error: (!is_fine).then_some(error),
             is_compiling: status.compiling_ms.is_some() || is_awaited,
             is_held: status.state == PluginState::Held,
+            is_spare: false,
         }
     }
 }
@@ -97,7 +108,8 @@ pub(crate) fn differing(members: &BTreeMap<MemberId, &[PluginFact]>) -> Vec<Trou
         plugins.find_map(|plugin| Some((plugin.digest.clone()?, plugin.version.clone())))
     };
     let all = members.values().flat_map(|it| it.iter());
-    let names: BTreeSet<&str> = all.filter(|it| !it.is_held).map(|it| &*it.name).collect();
+    let wanted = all.filter(|it| !it.is_held && !it.is_spare);
+    let names: BTreeSet<&str> = wanted.map(|it| &*it.name).collect();
     let mut troubles = Vec::new();
     for name in names {
         let mut holders: BTreeMap<_, Vec<String>> = BTreeMap::new();
@@ -202,6 +214,7 @@ mod tests {
             error: error.map(str::to_owned),
             is_compiling: false,
             is_held: false,
+            is_spare: false,
         }
     }
 
@@ -256,6 +269,22 @@ mod tests {
             text.ends_with("`portolan plugin accept a --digest aa`"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn unused_included_plugins_differ_only_from_files() {
+        let spare = |digest| PluginFact {
+            is_spare: true,
+            ..plugin("a", Some(digest), None)
+        };
+        let included = [spare("aa")];
+        let troubles = |other: &[PluginFact]| {
+            differing(&BTreeMap::from([(1, &included[..]), (2, other)])).len()
+        };
+        assert_eq!(troubles(&[spare("bb")]), 0);
+        assert_eq!(troubles(&[]), 0);
+        assert_eq!(troubles(&[plugin("a", Some("aa"), None)]), 0);
+        assert_eq!(troubles(&[plugin("a", Some("bb"), None)]), 1);
     }
 
     #[test]

@@ -5,63 +5,84 @@ use std::{collections::BTreeMap, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// Lets a few components be compiled at the same time. The smallest one is next, so that a large one
-/// keeps nobody waiting but itself.
-pub(crate) struct Queue(Mutex<State>);
+/// A component overtakes those that are being compiled if each is at least this many times as large.
+const MUCH_LARGER: usize = 3;
 
+/// How many may do so at the same time: one in Rust passes one in Go, which has passed one in Python.
+const OVERTAKING: usize = 2;
+
+/// Lets a few components be compiled at the same time. The smallest one is next, and does not wait for much larger
+/// ones to end. So a large one keeps nobody waiting but its like.
+pub(crate) struct Queue {
+    at_once: usize,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
 struct State {
-    /// How many more may start now.
-    free: usize,
+    /// The sizes of those that have a permit.
+    compiling: Vec<usize>,
     /// Those that wait, by size and then in the order in which they came.
     waiting: BTreeMap<(usize, u64), oneshot::Sender<CompilePermit>>,
     came: u64,
 }
 
 /// The permission to compile one component. The next one gets it when this is dropped.
-pub(crate) struct CompilePermit(Arc<Queue>);
+pub(crate) struct CompilePermit {
+    queue: Arc<Queue>,
+    size: usize,
+}
 
 impl Queue {
     pub(crate) fn new(at_once: usize) -> Arc<Self> {
-        Arc::new(Self(Mutex::new(State {
-            free: at_once,
-            waiting: BTreeMap::new(),
-            came: 0,
-        })))
+        let state = Mutex::default();
+        Arc::new(Self { at_once, state })
     }
 
     /// Joins the queue with a component of `size` bytes. The permit arrives at the receiver; who drops
     /// that leaves the queue.
     pub(crate) fn join(self: &Arc<Self>, size: usize) -> oneshot::Receiver<CompilePermit> {
         let (sender, receiver) = oneshot::channel();
-        let mut state = self.0.lock();
-        if state.free == 0 {
-            state.came += 1;
-            let place = (size, state.came);
-            state.waiting.insert(place, sender);
-            return receiver;
-        }
-        state.free -= 1;
+        let mut state = self.state.lock();
+        state.came += 1;
+        let place = (size, state.came);
+        state.waiting.insert(place, sender);
         drop(state);
-        // The receiver is still here, so this cannot fail.
-        let _ = sender.send(CompilePermit(self.clone()));
+        self.hand_out();
         receiver
+    }
+
+    fn hand_out(self: &Arc<Self>) {
+        while let Some((size, next)) = self.next() {
+            let queue = self.clone();
+            // If that one has left the queue, the permit is dropped here, and goes to the one after it.
+            let _ = next.send(CompilePermit { queue, size });
+        }
+    }
+
+    /// Takes the smallest component that waits, if it may begin.
+    fn next(&self) -> Option<(usize, oneshot::Sender<CompilePermit>)> {
+        let mut state = self.state.lock();
+        let (&(size, _), _) = state.waiting.first_key_value()?;
+        let is_similar = |other: &&usize| **other / MUCH_LARGER < size;
+        let similar = state.compiling.iter().filter(is_similar).count();
+        if similar >= self.at_once || state.compiling.len() >= self.at_once + OVERTAKING {
+            return None;
+        }
+        state.compiling.push(size);
+        let (_, next) = state.waiting.pop_first()?;
+        Some((size, next))
     }
 }
 
 impl Drop for CompilePermit {
     fn drop(&mut self) {
-        let next = {
-            let mut state = self.0.0.lock();
-            let next = state.waiting.pop_first();
-            if next.is_none() {
-                state.free += 1;
-            }
-            next
-        };
-        if let Some((_, next)) = next {
-            // If that one has left the queue, the permit is dropped here, and goes to the one after it.
-            let _ = next.send(CompilePermit(self.0.clone()));
+        let mut state = self.queue.state.lock();
+        if let Some(index) = state.compiling.iter().position(|it| *it == self.size) {
+            state.compiling.swap_remove(index);
         }
+        drop(state);
+        self.queue.hand_out();
     }
 }
 
@@ -78,8 +99,8 @@ mod tests {
         let queue = Queue::new(1);
         let turn = has_turn(&mut queue.join(500)).unwrap();
         let mut large = queue.join(900);
-        let mut small = queue.join(10);
-        let mut as_small = queue.join(10);
+        let mut small = queue.join(400);
+        let mut as_small = queue.join(400);
         assert!(has_turn(&mut small).is_none(), "one at a time");
 
         drop(turn);
@@ -90,6 +111,21 @@ mod tests {
         assert!(has_turn(&mut large).is_none());
         drop(turn);
         assert!(has_turn(&mut large).is_some());
+    }
+
+    #[test]
+    fn a_small_component_does_not_wait_for_a_large_one_and_few_run_at_once() {
+        let queue = Queue::new(1);
+        let _python = has_turn(&mut queue.join(18_000)).unwrap();
+        let mut as_large = queue.join(12_000);
+        let _go = has_turn(&mut queue.join(3_000)).unwrap();
+        let rust = has_turn(&mut queue.join(250)).unwrap();
+        let mut tiny = queue.join(10);
+        assert!(has_turn(&mut tiny).is_none(), "three are enough");
+
+        drop(rust);
+        assert!(has_turn(&mut tiny).is_some());
+        assert!(has_turn(&mut as_large).is_none());
     }
 
     #[test]

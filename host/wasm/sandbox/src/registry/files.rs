@@ -180,6 +180,13 @@ pub(super) fn holders(files: &BTreeMap<String, File>) -> BTreeMap<&str, &str> {
         .collect()
 }
 
+/// Whether a file provides a plugin, or is named after it and broken: nothing else may stand in for it then.
+pub(super) fn provide(files: &BTreeMap<String, File>, plugin: &str) -> bool {
+    let named = files.get(&format!("{plugin}.{EXTENSION}"));
+    named.is_some_and(|file| file.error.is_some())
+        || files.values().any(|file| file.claim(plugin).is_some())
+}
+
 /// The version with this digest, if a file has loaded it.
 pub(super) fn version<'a>(files: &'a BTreeMap<String, File>, digest: &str) -> Option<&'a Plugin> {
     let file = files.values().find(|file| file.has_loaded(digest))?;

@@ -8,8 +8,12 @@ use std::time::{Duration, Instant, SystemTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::IncludedComponent;
 use super::files::{File, Loaded};
-use crate::{CredentialAsk, HostGrant, LastFailure, Limits, LoadError, Plugin, PluginKind};
+use crate::inspect::Outline;
+use crate::{
+    CredentialAsk, HostGrant, LastFailure, Limits, LoadError, Manifest, Plugin, PluginKind,
+};
 
 /// One file of the plugin directory and its state, or a version that runs without a file there.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -22,6 +26,9 @@ pub struct PluginStatus {
     pub description: Option<String>,
     /// The file's name within the directory; empty if no file there has this version.
     pub file: String,
+    /// Whether this version is part of the program. Such a plugin is compiled when it is first used.
+    #[serde(default)]
+    pub included: bool,
     /// SHA-256 of the component, in hexadecimal.
     pub digest: Option<String>,
     /// The id of the trusted key that has signed the component.
@@ -61,7 +68,7 @@ pub struct PluginStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum PluginState {
-    /// It runs.
+    /// It runs, or is included and will when it is first used.
     Ready,
     /// It is being compiled, and no version of this file runs yet.
     Compiling,
@@ -87,6 +94,16 @@ pub struct Asks {
     pub settings: serde_json::Value,
 }
 
+impl From<&Manifest> for Asks {
+    fn from(manifest: &Manifest) -> Self {
+        Self {
+            hosts: manifest.hosts.clone(),
+            credentials: manifest.credentials.clone(),
+            settings: manifest.settings.clone(),
+        }
+    }
+}
+
 /// A function of a plugin that is not called for a binding at the moment.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct BreakerStatus {
@@ -103,6 +120,24 @@ pub struct BreakerStatus {
 }
 
 impl PluginStatus {
+    /// The state of an included plugin that nobody has used yet.
+    pub(super) fn unloaded(outline: &Outline, component: &IncludedComponent) -> Self {
+        let manifest = &outline.manifest;
+        Self {
+            name: manifest.name.clone(),
+            version: Some(manifest.version.clone()),
+            description: Some(manifest.description.clone()),
+            digest: Some(component.digest.to_owned()),
+            size: Some(component.size),
+            kind: Some(outline.export.kind()),
+            world: Some(manifest.world.clone()),
+            state: PluginState::Ready,
+            asks: Some(manifest.into()),
+            imports: outline.imports.clone(),
+            ..Self::of("", &File::default(), &BTreeMap::new(), |_| None)
+        }
+    }
+
     /// The state of a chosen version that no file has.
     pub(super) fn without_file(plugin: &Plugin) -> Self {
         let file = File {
@@ -163,6 +198,7 @@ impl PluginStatus {
             version: manifest.map(|m| m.version.clone()),
             description: manifest.map(|m| m.description.clone()),
             file: file_name.to_owned(),
+            included: false,
             digest: known.map(|known| known.digest.clone()),
             signed_by: None,
             size: known.map(|known| known.size),
@@ -171,11 +207,7 @@ impl PluginStatus {
             state,
             compiling_ms: compiling.map(|it| millis(it.since.elapsed())),
             error: error.map(ToString::to_string),
-            asks: manifest.map(|m| Asks {
-                hosts: m.hosts.clone(),
-                credentials: m.credentials.clone(),
-                settings: m.settings.clone(),
-            }),
+            asks: manifest.map(Asks::from),
             imports: known.map(|known| known.imports.clone()).unwrap_or_default(),
             limits: plugin.map(|plugin| plugin.limits().clone()),
             loaded_at: plugin.map(|plugin| seconds(plugin.loaded_at())),
@@ -197,7 +229,7 @@ impl PluginStatus {
     }
 }
 
-fn millis(time: Duration) -> u64 {
+pub(super) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -32,7 +32,7 @@ impl PluginTrust {
         may_compile: bool,
     ) -> Result<Option<Plugin>, PluginsError> {
         self.check_mode()?;
-        let version = match self.plugins.version(&digest.to_string()) {
+        let version = match self.plugins.prepare_version(&digest.to_string()).await {
             Some(version) => version,
             None if may_compile => self.plugins.load(self.obtain(digest).await?).await?,
             None => return Ok(None),

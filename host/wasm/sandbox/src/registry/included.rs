@@ -1,0 +1,259 @@
+//! The plugins that are part of the program. Each is compiled when it is first used, so the others cost no memory.
+//!
+//! They stand in for files that the directory does not have. A [`Trust`](super::Trust) treats them like any file.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::files::{self, File};
+use super::{PluginState, PluginStatus, Plugins, Shared};
+use crate::inspect::{Outline, outline};
+use crate::{LoadError, Package, Plugin};
+
+/// How long a first user waits for the compiler before it is told to try again.
+const PREPARED_WITHIN: Duration = Duration::from_secs(20);
+
+/// A failure to compile is the machine's, such as a lack of memory. A use after this time tries again.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
+
+/// A component that is part of the program.
+#[derive(Debug)]
+pub struct IncludedComponent {
+    /// The name in its manifest.
+    pub name: &'static str,
+    /// Its SHA-256, in hexadecimal.
+    pub digest: &'static str,
+    /// Its size in bytes.
+    pub size: usize,
+    /// The component, or one with nothing but its manifest, imports and exports.
+    pub outline: &'static [u8],
+    /// Returns the component.
+    pub read: fn() -> io::Result<Vec<u8>>,
+}
+
+/// An included plugin.
+pub(super) struct Included {
+    component: &'static IncludedComponent,
+    outline: Outline,
+    code: watch::Sender<Code>,
+}
+
+#[derive(Clone)]
+enum Code {
+    Unused,
+    Compiling { since: Instant },
+    Loaded(Plugin),
+    Failed { error: LoadError, at: Instant },
+}
+
+impl IncludedComponent {
+    fn bytes(&self) -> Result<Vec<u8>, LoadError> {
+        (self.read)().map_err(|error| LoadError::Read {
+            path: format!("the included plugin {}", self.name),
+            reason: error.to_string(),
+        })
+    }
+}
+
+impl Plugins {
+    /// Offers these components beside the files; only the first call counts. They have no signatures, so none is
+    /// offered where one is required.
+    ///
+    /// # Errors
+    /// If one of them is no plugin.
+    pub fn include(&self, components: &'static [IncludedComponent]) -> Result<(), LoadError> {
+        if self.shared.signers.are_required {
+            return Ok(());
+        }
+        let included = components.iter().map(|component| {
+            Ok(Included {
+                component,
+                outline: outline(component.outline)?,
+                code: watch::Sender::new(Code::Unused),
+            })
+        });
+        let included: Result<_, LoadError> = included.collect();
+        let _ = self.shared.included.set(included?);
+        Ok(())
+    }
+
+    /// The digest of the included version of a plugin.
+    pub fn included_digest(&self, name: &str) -> Option<&'static str> {
+        let included = self.shared.included_as(name)?;
+        Some(included.component.digest)
+    }
+
+    /// The included component with this digest.
+    pub fn included_package(&self, digest: &str) -> Option<Package> {
+        let component = self.shared.included_with(digest)?.component.bytes().ok()?;
+        Some(Package {
+            component,
+            signature: None,
+        })
+    }
+
+    /// As [`Plugins::get`], but waits a while for an included plugin that is used for the first time.
+    pub async fn prepare(&self, name: &str) -> Option<Plugin> {
+        if let Some(plugin) = self.get(name) {
+            return Some(plugin);
+        }
+        self.shared.included_as(name)?.compiled().await;
+        self.get(name)
+    }
+
+    /// As [`Plugins::version`], but compiles an included version, and waits a while for that.
+    pub async fn prepare_version(&self, digest: &str) -> Option<Plugin> {
+        if let Some(version) = self.version(digest) {
+            return Some(version);
+        }
+        let included = self.shared.only_source(&self.shared.files.lock(), digest)?;
+        included.require(&self.shared);
+        included.compiled().await;
+        self.version(digest)
+    }
+}
+
+impl Shared {
+    fn all_included(&self) -> impl Iterator<Item = &Included> {
+        self.included.get().into_iter().flatten()
+    }
+
+    fn included_as(&self, name: &str) -> Option<&Included> {
+        self.all_included().find(|it| it.component.name == name)
+    }
+
+    pub(super) fn included_with(&self, digest: &str) -> Option<&Included> {
+        self.all_included().find(|it| it.component.digest == digest)
+    }
+
+    /// The included component with this digest, unless a file has it, too, and is loaded in its place.
+    pub(super) fn only_source(
+        &self,
+        files: &BTreeMap<String, File>,
+        digest: &str,
+    ) -> Option<&Included> {
+        let is_in_file = files.values().any(|file| file.contains(digest));
+        self.included_with(digest).filter(|_| !is_in_file)
+    }
+
+    /// The included plugin of this name, unless a file takes its place.
+    pub(super) fn standing_in(
+        &self,
+        files: &BTreeMap<String, File>,
+        name: &str,
+    ) -> Option<&Included> {
+        self.included_as(name)
+            .filter(|_| !files::provide(files, name))
+    }
+
+    /// The included plugins that are loaded, and whose place no file takes.
+    pub(super) fn loaded_included(&self, files: &BTreeMap<String, File>) -> Vec<Plugin> {
+        let free = |it: &&Included| !files::provide(files, it.component.name);
+        let included = self.all_included().filter(free);
+        included.filter_map(Included::loaded).collect()
+    }
+
+    /// The included versions that run, could run, or are held. Some may have an entry as a file, too.
+    pub(super) fn list_included(&self, files: &BTreeMap<String, File>) -> Vec<PluginStatus> {
+        let listed = self.all_included().filter_map(|included| {
+            let IncludedComponent { name, digest, .. } = *included.component;
+            let trusted = self.trusted(name);
+            let is_trusted = trusted.as_deref() == Some(digest);
+            if !is_trusted && files::provide(files, name) {
+                return None;
+            }
+            let mut status = included.status();
+            if trusted.is_some() && !is_trusted && status.state != PluginState::Failed {
+                status.state = PluginState::Held;
+            }
+            Some(status)
+        });
+        listed.collect()
+    }
+}
+
+impl Included {
+    /// The plugin, if it is loaded.
+    pub(super) fn loaded(&self) -> Option<Plugin> {
+        match &*self.code.borrow() {
+            Code::Loaded(plugin) => Some(plugin.clone()),
+            _ => None,
+        }
+    }
+
+    /// The plugin, if it is loaded. Otherwise it is compiled in the background, and announced then.
+    pub(super) fn require(&self, shared: &Arc<Shared>) -> Option<Plugin> {
+        let begins = self.code.send_if_modified(|code| {
+            let is_due = match code {
+                Code::Unused => true,
+                Code::Failed { at, .. } => at.elapsed() >= RETRY_AFTER,
+                Code::Compiling { .. } | Code::Loaded(_) => false,
+            };
+            if is_due {
+                let since = Instant::now();
+                *code = Code::Compiling { since };
+            }
+            is_due
+        });
+        if begins {
+            self.compile(shared);
+        }
+        self.loaded()
+    }
+
+    fn compile(&self, shared: &Arc<Shared>) {
+        let (component, code) = (self.component, self.code.clone());
+        let (sandbox, registry) = (shared.sandbox.clone(), Arc::downgrade(shared));
+        shared.sandbox.handle().spawn(async move {
+            let plugin = component.name;
+            let next = match sandbox.load_from(move || component.bytes()).await {
+                Ok(loaded) => {
+                    let compile_seconds = loaded.compiled_in().map(|time| time.as_secs_f64());
+                    let digest = component.digest;
+                    tracing::info!(plugin, digest, compile_seconds, "included plugin loaded");
+                    Code::Loaded(loaded)
+                }
+                Err(error) => {
+                    tracing::warn!(plugin, %error, "cannot load an included plugin");
+                    let at = Instant::now();
+                    Code::Failed { error, at }
+                }
+            };
+            code.send_replace(next);
+            if let Some(registry) = registry.upgrade() {
+                registry.announce();
+            }
+        });
+    }
+
+    /// Returns when it is not being compiled, or after [`PREPARED_WITHIN`].
+    async fn compiled(&self) {
+        let mut code = self.code.subscribe();
+        let done = code.wait_for(|code| !matches!(code, Code::Compiling { .. }));
+        let _ = timeout(PREPARED_WITHIN, done).await;
+    }
+
+    fn status(&self) -> PluginStatus {
+        let unloaded = || PluginStatus::unloaded(&self.outline, self.component);
+        let code = self.code.borrow().clone();
+        match code {
+            Code::Unused => unloaded(),
+            Code::Loaded(plugin) => PluginStatus::without_file(&plugin),
+            Code::Compiling { since } => PluginStatus {
+                state: PluginState::Compiling,
+                compiling_ms: Some(super::status::millis(since.elapsed())),
+                ..unloaded()
+            },
+            Code::Failed { error, .. } => PluginStatus {
+                state: PluginState::Failed,
+                error: Some(error.to_string()),
+                ..unloaded()
+            },
+        }
+    }
+}
