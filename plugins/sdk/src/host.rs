@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::bindings::portolan::plugin::{cache, clock, credentials, dns_message, http, log};
 
 pub use clock::Datetime as Clock;
-use credentials::{Algorithm, Error as CredentialError, Hash, HmacChain, Part};
+use credentials::{Algorithm, Error as CredentialError, Hash, HmacChain, HmacStep, Part};
 pub use log::Level;
 
 /// The host of a plugin: the only way out of the sandbox.
@@ -29,6 +29,18 @@ pub trait Host {
 
     /// Computes a plain hash of a text with credentials.
     fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError>;
+
+    /// Like [`Host::digest`], with MD5. The default is an error; [`Daemon`] and the host for tests compute it.
+    fn md5(&self, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
+        let _ = message;
+        Err(no_md5())
+    }
+
+    /// Like [`Host::hmac`], with MD5. It has the same default as [`Host::md5`].
+    fn hmac_md5(&self, key: &[Part], steps: &[HmacStep]) -> Result<Vec<u8>, CredentialError> {
+        let _ = (key, steps);
+        Err(no_md5())
+    }
 
     /// Signs with a credential that is a private key.
     fn sign(
@@ -67,6 +79,12 @@ pub trait Host {
     fn log(&self, level: Level, message: &str, fields: &[(&str, &str)]);
 }
 
+fn no_md5() -> CredentialError {
+    CredentialError::Invalid(
+        "this host has no MD5; implement `Host::md5` and `hmac_md5`".to_owned(),
+    )
+}
+
 /// The daemon that runs this plugin.
 #[derive(Default)]
 pub struct Daemon {
@@ -96,6 +114,14 @@ impl Host for Daemon {
 
     fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
         credentials::digest(hash, message)
+    }
+
+    fn md5(&self, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
+        credentials::md5(message)
+    }
+
+    fn hmac_md5(&self, key: &[Part], steps: &[HmacStep]) -> Result<Vec<u8>, CredentialError> {
+        credentials::hmac_md5(key, steps)
     }
 
     fn sign(

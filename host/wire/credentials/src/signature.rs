@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod tests;
 
+use ::hmac::{Hmac, Mac as _};
+use md5::{Digest as _, Md5};
 use ring::rand::SystemRandom;
 use ring::signature::{self, EcdsaKeyPair, Ed25519KeyPair, RsaEncoding, RsaKeyPair};
 use ring::{digest, hmac};
@@ -17,6 +19,9 @@ use crate::part::{Encoding, Part};
 /// The most steps in a chain.
 const MAX_STEPS: usize = 8;
 
+/// The most bytes before a credential that leave no room for a collision of MD5: half a block.
+const MAX_MD5_PREFIX: usize = 32;
+
 /// A hash function.
 #[derive(Clone, Copy, Debug)]
 #[allow(missing_docs, reason = "the standard names")]
@@ -25,6 +30,7 @@ pub enum Hash {
     Sha256,
     Sha384,
     Sha512,
+    Md5,
 }
 
 /// A kind of signature, named and written as in JSON Web Signatures (RFC 7518, RFC 8037).
@@ -51,13 +57,35 @@ pub struct HmacChain {
 }
 
 impl Hash {
-    fn hmac(self) -> hmac::Algorithm {
+    /// None for MD5, which ring does not have.
+    fn in_ring(self) -> Option<hmac::Algorithm> {
         match self {
-            Self::Sha1 => hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
-            Self::Sha256 => hmac::HMAC_SHA256,
-            Self::Sha384 => hmac::HMAC_SHA384,
-            Self::Sha512 => hmac::HMAC_SHA512,
+            Self::Sha1 => Some(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
+            Self::Sha256 => Some(hmac::HMAC_SHA256),
+            Self::Sha384 => Some(hmac::HMAC_SHA384),
+            Self::Sha512 => Some(hmac::HMAC_SHA512),
+            Self::Md5 => None,
         }
+    }
+
+    fn digest(self, message: &[u8]) -> Vec<u8> {
+        match self.in_ring() {
+            Some(hash) => digest::digest(hash.digest_algorithm(), message)
+                .as_ref()
+                .to_vec(),
+            None => Md5::digest(message).to_vec(),
+        }
+    }
+
+    fn hmac(self, key: &[u8], message: &[u8]) -> Result<Vec<u8>, CredentialError> {
+        if let Some(hash) = self.in_ring() {
+            return Ok(hmac::sign(&hmac::Key::new(hash, key), message)
+                .as_ref()
+                .to_vec());
+        }
+        let mac = Hmac::<Md5>::new_from_slice(key);
+        let mac = mac.map_err(|error| CredentialError::Invalid(error.to_string()))?;
+        Ok(mac.chain_update(message).finalize().into_bytes().to_vec())
     }
 }
 
@@ -73,13 +101,33 @@ impl Credentials {
             let text = format!("an HMAC chain has 1 to {MAX_STEPS} steps, not {steps}");
             return Err(CredentialError::Invalid(text));
         }
-        let mut key = self.join(&chain.key, Use::Hmac)?;
+        let mut key = self.hmac_input(chain.hash, &chain.key)?;
         for (message, encoding) in &chain.steps {
-            let message = self.join(message, Use::Hmac)?;
-            let tag = hmac::sign(&hmac::Key::new(chain.hash.hmac(), &key), &message);
-            key = Zeroizing::new(encoding.apply(tag.as_ref()));
+            let message = self.hmac_input(chain.hash, message)?;
+            let tag = Zeroizing::new(chain.hash.hmac(&key, &message)?);
+            key = Zeroizing::new(encoding.apply(&tag));
         }
         Ok(key.to_vec())
+    }
+
+    /// A key or a message.
+    ///
+    /// Whoever chooses the blocks before a secret can test guesses of its bytes one by one, with pairs of texts that
+    /// collide in MD5 (the attack on APOP, CVE-2007-1558). The use `hmac` alone must not allow that.
+    fn hmac_input(
+        &self,
+        hash: Hash,
+        parts: &[Part],
+    ) -> Result<Zeroizing<Vec<u8>>, CredentialError> {
+        let text = self.join(parts, Use::Hmac)?;
+        if matches!(hash, Hash::Md5)
+            && let Some(last) = parts.iter().rposition(|it| !it.credentials().is_empty())
+            && (matches!(parts[last], Part::BasicPair(_))
+                || self.join(&parts[..last], Use::Hmac)?.len() > MAX_MD5_PREFIX)
+        {
+            return self.join(parts, Use::Digest);
+        }
+        Ok(text)
     }
 
     /// A plain hash.
@@ -87,10 +135,7 @@ impl Credentials {
     /// # Errors
     /// If a credential is not for this use.
     pub fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
-        let message = self.join(message, Use::Digest)?;
-        Ok(digest::digest(hash.hmac().digest_algorithm(), &message)
-            .as_ref()
-            .to_vec())
+        Ok(hash.digest(&self.join(message, Use::Digest)?))
     }
 
     /// Signs with a private key in PEM.

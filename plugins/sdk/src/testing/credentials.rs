@@ -18,12 +18,12 @@ pub(super) fn parts(parts: Vec<wit::Part>) -> Vec<Part> {
     parts.into_iter().map(part).collect()
 }
 
-pub(super) fn chain(chain: wit::HmacChain) -> HmacChain {
+pub(super) fn chain(hash: Hash, key: Vec<wit::Part>, steps: Vec<wit::HmacStep>) -> HmacChain {
     let step = |step: wit::HmacStep| (parts(step.message), encoding(step.encoding));
     HmacChain {
-        hash: hash(chain.hash),
-        key: parts(chain.key),
-        steps: chain.steps.into_iter().map(step).collect(),
+        hash,
+        key: parts(key),
+        steps: steps.into_iter().map(step).collect(),
     }
 }
 

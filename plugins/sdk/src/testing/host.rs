@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     Clock, CredentialError, HmacChain, Host, Level,
-    credentials::{Algorithm, Hash, Part},
+    credentials::{Algorithm, Hash, HmacStep, Part},
     http::{Header, Method, PartsRequest, RawRequest, RawResponse, SendError},
     message::{MessageError, Request as Message},
 };
@@ -213,7 +213,19 @@ impl Host for TestHost {
     }
 
     fn hmac(&self, chain: &HmacChain) -> Result<Vec<u8>, CredentialError> {
-        Ok(self.credentials.hmac(&convert::chain(chain.clone()))?)
+        let HmacChain { hash, key, steps } = chain.clone();
+        let chain = convert::chain(convert::hash(hash), key, steps);
+        Ok(self.credentials.hmac(&chain)?)
+    }
+
+    fn hmac_md5(&self, key: &[Part], steps: &[HmacStep]) -> Result<Vec<u8>, CredentialError> {
+        let chain = convert::chain(held::Hash::Md5, key.to_vec(), steps.to_vec());
+        Ok(self.credentials.hmac(&chain)?)
+    }
+
+    fn md5(&self, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
+        let message = convert::parts(message.to_vec());
+        Ok(self.credentials.digest(held::Hash::Md5, &message)?)
     }
 
     fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
@@ -335,6 +347,29 @@ fn parse(reply: &[u8]) -> Option<RawResponse> {
 mod tests {
     use super::*;
     use crate::credentials::Encoding;
+
+    #[test]
+    fn md5_can_be_tested_natively() {
+        let manifest = r#"{"credentials": [{"name": "key", "uses": ["hmac"]}]}"#;
+        let host = TestHost::on_loopback().manifest(manifest).unwrap();
+        let host = host.credential("key", "Jefe");
+        let key = [Part::secret("key", Encoding::Raw)];
+        // RFC 2202, 2, and RFC 1321, A.5.
+        let step = HmacStep {
+            message: vec!["what do ya want for nothing?".into()],
+            encoding: Encoding::Hex,
+        };
+        assert_eq!(
+            host.hmac_md5(&key, &[step]).unwrap(),
+            b"750c783e6ab0b503eaa86e310a5db738"
+        );
+        let digest = host.md5(&["abc".into()]).unwrap();
+        assert_eq!(
+            crate::signing::hex(&digest),
+            "900150983cd24fb0d6963f7d28e17f72"
+        );
+        assert!(matches!(host.md5(&key), Err(CredentialError::Denied(_))));
+    }
 
     #[test]
     fn a_login_can_be_tested_natively() {

@@ -32,8 +32,23 @@ impl wit::Host for State {
         credentials.forget(&token, Instant::now());
     }
 
-    fn hmac(&mut self, steps: wit::HmacChain) -> Result<Vec<u8>, wit::Error> {
-        self.hooks.sign(|held| held.hmac(&chain(steps)))
+    fn hmac(&mut self, asked: wit::HmacChain) -> Result<Vec<u8>, wit::Error> {
+        let chain = chain(hash(asked.hash), asked.key, asked.steps);
+        self.hooks.sign(|held| held.hmac(&chain))
+    }
+
+    fn hmac_md5(
+        &mut self,
+        key: Vec<wit::Part>,
+        steps: Vec<wit::HmacStep>,
+    ) -> Result<Vec<u8>, wit::Error> {
+        self.hooks
+            .sign(|held| held.hmac(&chain(Hash::Md5, key, steps)))
+    }
+
+    fn md5(&mut self, message: Vec<wit::Part>) -> Result<Vec<u8>, wit::Error> {
+        self.hooks
+            .sign(|held| held.digest(Hash::Md5, &parts(message)))
     }
 
     fn digest(&mut self, kind: wit::Hash, message: Vec<wit::Part>) -> Result<Vec<u8>, wit::Error> {
@@ -66,12 +81,12 @@ pub(super) fn parts(parts: Vec<wit::Part>) -> Vec<Part> {
     parts.into_iter().map(part).collect()
 }
 
-fn chain(chain: wit::HmacChain) -> HmacChain {
+fn chain(hash: Hash, key: Vec<wit::Part>, steps: Vec<wit::HmacStep>) -> HmacChain {
     let step = |step: wit::HmacStep| (parts(step.message), encoding(step.encoding));
     HmacChain {
-        hash: hash(chain.hash),
-        key: parts(chain.key),
-        steps: chain.steps.into_iter().map(step).collect(),
+        hash,
+        key: parts(key),
+        steps: steps.into_iter().map(step).collect(),
     }
 }
 

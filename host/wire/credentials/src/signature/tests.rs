@@ -7,7 +7,7 @@ use std::process::Command;
 use base64::{Engine, engine::general_purpose::STANDARD};
 
 use super::*;
-use crate::CredentialAsk;
+use crate::{CredentialAsk, Word};
 
 fn holding(key: &str) -> Credentials {
     let ask = CredentialAsk {
@@ -44,6 +44,72 @@ fn shell(folder: &Path, line: &str) -> Vec<u8> {
         .unwrap();
     assert!(output.status.success(), "{line}: {output:?}");
     output.stdout
+}
+
+#[test]
+fn md5_of_rfc_1321() {
+    let digits = "1234567890".repeat(8);
+    for (secret, template, expected) in [
+        ("", "", "d41d8cd98f00b204e9800998ecf8427e"),
+        ("b", "a{{key}}c", "900150983cd24fb0d6963f7d28e17f72"),
+        (
+            "digest",
+            "message {{key}}",
+            "f96b697d7cb7938d525a2f31aaf161d0",
+        ),
+        (&digits, "{{key}}", "57edf4a22be3c955ac49da2e2107b67a"),
+    ] {
+        let digest = holding(secret).digest(Hash::Md5, &parts(template));
+        assert_eq!(hex::encode(digest.unwrap()), expected, "{template}");
+    }
+}
+
+#[test]
+fn hmac_md5_of_rfc_2202() {
+    assert_eq!(
+        hex::encode(signed(Hash::Md5, "Jefe", &["what do ya want for nothing?"])),
+        "750c783e6ab0b503eaa86e310a5db738"
+    );
+    let message = "Test Using Larger Than Block-Size Key - Hash Key First";
+    let long = HmacChain {
+        key: vec![Part::Plain(vec![0xaa; 80])],
+        ..chain(Hash::Md5, &[message], Encoding::Hex)
+    };
+    assert_eq!(
+        holding("").hmac(&long).unwrap(),
+        b"6b1ab7fe4bd7bf8f0b62e6ce61b9d0cd"
+    );
+}
+
+#[test]
+fn md5_takes_a_credential_behind_chosen_blocks_only_with_the_use_digest() {
+    let mut usual = Credentials::default();
+    usual.give("key", "sesame");
+    let refused = Err(CredentialError::OtherUse("key".into(), Use::Digest));
+    assert_eq!(usual.digest(Hash::Md5, &parts("{{key}}")), refused);
+
+    let behind = |bytes| parts(&("x".repeat(bytes) + "{{key}}"));
+    let in_key = |hash, key| HmacChain {
+        key,
+        ..chain(hash, &["text"], Encoding::Raw)
+    };
+    let in_message = |hash, message| HmacChain {
+        hash,
+        key: parts("known"),
+        steps: vec![(message, Encoding::Raw)],
+    };
+    let pair = Part::BasicPair([Word::Text("x".repeat(99)), Word::Credential("key".into())]);
+    for place in [in_key, in_message] as [fn(Hash, Vec<Part>) -> HmacChain; 2] {
+        assert!(usual.hmac(&place(Hash::Md5, behind(32))).is_ok());
+        assert_eq!(usual.hmac(&place(Hash::Md5, behind(33))), refused);
+        assert_eq!(usual.hmac(&place(Hash::Md5, vec![pair.clone()])), refused);
+        assert!(usual.hmac(&place(Hash::Sha256, behind(33))).is_ok());
+        assert!(
+            holding("sesame")
+                .hmac(&place(Hash::Md5, behind(33)))
+                .is_ok()
+        );
+    }
 }
 
 #[test]
