@@ -48,7 +48,7 @@ const (
 	Form               // For a query or a form.
 )
 
-// Hash is a hash function.
+// Hash is a hash function. MD5 has functions of its own: MD5 and HMACMD5.
 type Hash uint8
 
 const (
@@ -94,6 +94,16 @@ func HMAC(hash Hash, key []Part, steps ...HMACStep) ([]byte, error) {
 // Digest computes a plain hash. Its credentials need the use "digest".
 func Digest(hash Hash, message ...Part) ([]byte, error) {
 	return try[[]byte](credentialsDigest, hash, message)
+}
+
+// MD5 is Digest with MD5.
+func MD5(message ...Part) ([]byte, error) {
+	return try[[]byte](credentialsMD5, message)
+}
+
+// HMACMD5 is HMAC with MD5. A credential after more than 32 bytes of a key or a message needs the use "digest", too.
+func HMACMD5(key []Part, steps ...HMACStep) ([]byte, error) {
+	return try[[]byte](credentialsHMACMD5, key, steps)
 }
 
 // Sign signs data with a credential that is a private key in PEM, and has the use "sign".

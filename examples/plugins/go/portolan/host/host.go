@@ -1,10 +1,14 @@
 // Package host has what the daemon offers a provider. wit/deps has the details.
 //
-// For the time and for pauses, use the package time.
+// For the time and for pauses, use the package time. The build tag nonethttp leaves out all that needs net/http, which
+// is more than half of a plugin. Send remains.
 package host
 
 import (
+	"cmp"
 	"math"
+	"runtime/debug"
+	"slices"
 	"time"
 
 	"portolan/internal/abi"
@@ -45,6 +49,47 @@ func CacheGet(key string) (value string, ok bool) {
 // CachePut keeps up to 4 KiB for later calls of the binding. A lifetime below a second removes the key.
 func CachePut(key, value string, lifetime time.Duration) {
 	abi.Call[struct{}](cachePut, key, value, uint32(min(max(lifetime/time.Second, 0), math.MaxUint32)))
+}
+
+// Header is one header of a request or a response.
+type Header struct{ Name, Value string }
+
+// Response is a whole response of any status.
+type Response struct {
+	Status  uint16
+	Headers []Header // With names in lower case.
+	Body    []byte
+}
+
+// Header returns the value of a header, or the empty string. The name is in lower case.
+func (r Response) Header(name string) string {
+	for _, header := range r.Headers {
+		if header.Name == name {
+			return header.Value
+		}
+	}
+	return ""
+}
+
+// Send sends a request without net/http. The URL is sent as it is. In a header value, {{name}} stands for the
+// credential of that name.
+func Send(method, url string, headers []Header, body []byte) (Response, error) {
+	return send(httpSend, method, url, headers, body)
+}
+
+const largeBody = 8 << 20
+
+func send(function any, method string, url, headers, body any) (Response, error) {
+	number := slices.Index([]string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}, cmp.Or(method, "GET"))
+	if number < 0 {
+		return Response{}, &Error{Invalid, "a plugin cannot send the method " + method}
+	}
+	response, err := try[Response](function, uint8(number), url, headers, body)
+	if len(response.Body) > largeBody {
+		// By default the heap grows to twice what is in use, which the sandbox has no room for.
+		debug.SetGCPercent(10)
+	}
+	return response, err
 }
 
 // try calls a function that can fail.

@@ -1,3 +1,5 @@
+//go:build !nonethttp
+
 package host
 
 import (
@@ -6,9 +8,15 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"runtime/debug"
+	"runtime"
 	"slices"
 )
+
+func init() {
+	if runtime.GOARCH == "wasm" {
+		http.DefaultTransport = Transport{}
+	}
+}
 
 // Transport sends requests through the daemon, to granted hosts. In a header value, {{name}} stands for the
 // credential of that name. In the sandbox, it is http.DefaultTransport.
@@ -28,10 +36,10 @@ func (Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, &Error{NotSent, err.Error()}
 	}
-	var headers []header[string]
+	var headers []Header
 	for _, name := range slices.Sorted(maps.Keys(request.Header)) {
 		for _, value := range request.Header[name] {
-			headers = append(headers, header[string]{name, value})
+			headers = append(headers, Header{name, value})
 		}
 	}
 	// http.Client has made a header of the user, and a fragment is never sent.
@@ -52,11 +60,16 @@ type PartsRequest struct {
 	Body   []Part
 }
 
+type partsHeader struct {
+	name  string
+	value []Part
+}
+
 // SendParts sends a request that the daemon puts together.
 func SendParts(request PartsRequest) (*http.Response, error) {
-	var headers []header[[]Part]
+	var headers []partsHeader
 	for _, name := range slices.Sorted(maps.Keys(request.Header)) {
-		headers = append(headers, header[[]Part]{name, request.Header[name]})
+		headers = append(headers, partsHeader{name, request.Header[name]})
 	}
 	return exchange(httpSendParts, request.Method, request.URL, headers, request.Body)
 }
@@ -69,36 +82,14 @@ func ReadBody(response *http.Response) ([]byte, error) {
 	return io.ReadAll(response.Body)
 }
 
-const largeBody = 8 << 20
-
 type wholeBody struct{ *bytes.Buffer }
 
 func (wholeBody) Close() error { return nil }
 
-type header[T any] struct {
-	Name  string
-	Value T
-}
-
-func exchange(send any, method string, url, headers, body any) (*http.Response, error) {
-	if method == "" {
-		method = http.MethodGet
-	}
-	number := slices.Index([]string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}, method)
-	if number < 0 {
-		return nil, &Error{Invalid, "a plugin cannot send the method " + method}
-	}
-	answer, err := try[struct {
-		Status  uint16
-		Headers []header[string]
-		Body    []byte
-	}](send, uint8(number), url, headers, body)
+func exchange(function any, method string, url, headers, body any) (*http.Response, error) {
+	answer, err := send(function, method, url, headers, body)
 	if err != nil {
 		return nil, err
-	}
-	if len(answer.Body) > largeBody {
-		// By default the heap grows to twice what is in use, which the sandbox has no room for.
-		debug.SetGCPercent(10)
 	}
 	response := &http.Response{
 		Status:        fmt.Sprint(answer.Status, " ", http.StatusText(int(answer.Status))),

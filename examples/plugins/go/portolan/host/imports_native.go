@@ -6,4 +6,5 @@ package host
 var (
 	settingsJSON, cacheGet, cachePut, httpSend, httpSendParts                                any
 	credentialsNames, credentialsForget, credentialsHMAC, credentialsDigest, credentialsSign any
+	credentialsMD5, credentialsHMACMD5                                                       any
 )

@@ -1,9 +1,5 @@
 package host
 
-import "net/http"
-
-func init() { http.DefaultTransport = Transport{} }
-
 //go:wasmimport portolan:plugin/settings@0.2.0 json
 func settingsJSON(_ uint32)
 
@@ -30,6 +26,12 @@ func credentialsHMAC(_, _, _, _, _, _ uint32)
 
 //go:wasmimport portolan:plugin/credentials@0.2.0 digest
 func credentialsDigest(_, _, _, _ uint32)
+
+//go:wasmimport portolan:plugin/credentials@0.2.0 md5
+func credentialsMD5(_, _, _ uint32)
+
+//go:wasmimport portolan:plugin/credentials@0.2.0 hmac-md5
+func credentialsHMACMD5(_, _, _, _, _ uint32)
 
 //go:wasmimport portolan:plugin/credentials@0.2.0 sign
 func credentialsSign(_, _, _, _, _, _ uint32)
