@@ -1,0 +1,171 @@
+//! Record sets as the API has them: each type has a property of its own, and each part of a record a field.
+
+use portolan_plugin::{
+    content::{canonical, txt_strings},
+    dns::{RecordKey, RecordSet, RecordValue},
+    names::{absolute, without_dot},
+    rdata::quote,
+    sets::DEFAULT_LINE,
+};
+use serde_json::{Value, json};
+
+/// A type, its property, and the fields of a record in the order of a zone file. All but the last are numbers, except
+/// the tag of CAA.
+type Layout = (&'static str, &'static str, &'static [&'static str]);
+
+pub(crate) const TYPES: [Layout; 9] = [
+    ("A", "ARecords", &["ipv4Address"]),
+    ("AAAA", "AAAARecords", &["ipv6Address"]),
+    ("CAA", "caaRecords", &["flags", "tag", "value"]),
+    ("CNAME", "CNAMERecord", &["cname"]),
+    ("MX", "MXRecords", &["preference", "exchange"]),
+    ("NS", "NSRecords", &["nsdname"]),
+    ("PTR", "PTRRecords", &["ptrdname"]),
+    (
+        "SRV",
+        "SRVRecords",
+        &["priority", "weight", "port", "target"],
+    ),
+    ("TXT", "TXTRecords", &["value"]),
+];
+
+/// The most records in a set of TXT.
+pub(crate) const MAX_TEXTS: u32 = 400;
+/// The most records in a set of another type.
+const MAX_RECORDS: usize = 20;
+
+/// Whether the set follows an Azure resource, such as a public address or a Traffic Manager.
+pub(crate) fn is_alias(set: &Value) -> bool {
+    set["properties"]["targetResource"]["id"].is_string()
+}
+
+/// The set in our form. None if it has another type, has no records, or is an alias.
+pub(crate) fn read(zone: &str, set: &Value) -> Option<RecordSet> {
+    let (_, rtype) = set["type"].as_str()?.rsplit_once('/')?;
+    let (rtype, property, fields) = TYPES.iter().find(|it| it.0 == rtype)?;
+    let records = match &set["properties"][property] {
+        Value::Array(records) => records.as_slice(),
+        only => std::slice::from_ref(only),
+    };
+    let mut values = Vec::new();
+    for record in records {
+        let words = fields
+            .iter()
+            .map(|field| word(rtype, field, &record[field]));
+        let Some(words) = words.collect::<Option<Vec<String>>>() else {
+            continue;
+        };
+        let text = words.join(" ");
+        let value = RecordValue::new(canonical(rtype, &text).unwrap_or(text));
+        if !values.contains(&value) {
+            values.push(value);
+        }
+    }
+    let name = absolute(&without_dot(set["name"].as_str()?), zone);
+    let key = RecordKey::new(name, (*rtype).to_owned(), DEFAULT_LINE);
+    let ttl = u32::try_from(set["properties"]["TTL"].as_u64()?).ok()?;
+    (!values.is_empty() && !is_alias(set)).then(|| RecordSet::new(key, ttl, values))
+}
+
+/// A field as in a zone file.
+fn word(rtype: &str, field: &str, value: &Value) -> Option<String> {
+    let quoted = |text: &str| quote(text.as_bytes());
+    Some(match value {
+        Value::Array(strings) => {
+            Vec::from_iter(strings.iter().filter_map(Value::as_str).map(quoted)).join(" ")
+        }
+        Value::String(text) if (rtype, field) == ("CAA", "value") => quoted(text),
+        Value::String(text) => text.clone(),
+        number => number.as_u64()?.to_string(),
+    })
+}
+
+/// The properties of a canonical set, or why the service cannot hold it.
+pub(crate) fn properties(set: &RecordSet) -> Result<Value, String> {
+    let layout = TYPES.iter().find(|it| it.0 == set.key.rtype);
+    let &(rtype, property, fields) = layout.ok_or("Azure does not have this type")?;
+    if rtype != "TXT" && set.values.len() > MAX_RECORDS {
+        return Err(format!(
+            "Azure holds at most {MAX_RECORDS} values in such a set"
+        ));
+    }
+    let records = set
+        .values
+        .iter()
+        .map(|it| record(rtype, fields, &it.content));
+    let mut records = records.collect::<Result<Vec<Value>, String>>()?;
+    let records = match rtype {
+        "CNAME" => records.pop().unwrap_or_default(),
+        _ => records.into(),
+    };
+    Ok(json!({"TTL": set.ttl, property: records}))
+}
+
+fn record(rtype: &str, fields: &[&str], content: &str) -> Result<Value, String> {
+    if matches!((rtype, content), ("MX", "0 .") | ("TXT", "\"\"")) {
+        return Err(format!("Azure does not take the value `{content}`"));
+    }
+    let mut record = json!({});
+    for (&field, word) in fields.iter().zip(content.splitn(fields.len(), ' ')) {
+        record[field] = match (rtype, field) {
+            ("TXT", _) => texts(word)?.into(),
+            ("CAA", "value") => texts(word)?.concat().into(),
+            (_, "flags" | "preference" | "priority" | "weight" | "port") => {
+                word.parse::<u16>().ok().into()
+            }
+            _ => word.into(),
+        };
+    }
+    Ok(record)
+}
+
+/// The API takes text, and does not say which octets it serves for other characters.
+fn texts(quoted: &str) -> Result<Vec<String>, String> {
+    let text = |octets: Vec<u8>| match octets.iter().all(|it| (b' '..=b'~').contains(it)) {
+        true => Ok(octets.into_iter().map(char::from).collect()),
+        false => Err(format!(
+            "{quoted} has other characters than printable ASCII"
+        )),
+    };
+    txt_strings(quoted)?.into_iter().map(text).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_plugin::testing::set;
+
+    use super::*;
+
+    #[test]
+    fn what_the_service_cannot_hold_is_refused_before_it_is_sent() {
+        let numbers: Vec<String> = (1..=21).map(|it| format!("192.0.2.{it}")).collect();
+        let addresses: Vec<&str> = numbers.iter().map(String::as_str).collect();
+        let written = |rtype, contents: &[&str]| properties(&set("example.com", rtype, contents));
+        assert!(written("A", &addresses[..20]).is_ok());
+        for (rtype, contents, reason) in [
+            ("A", &addresses[..], "at most 20"),
+            ("MX", &["0 ."], "`0 .`"),
+            ("TXT", &["\"\""], "does not take"),
+            ("TXT", &[r#""a\009b""#], "printable ASCII"),
+        ] {
+            let refused = written(rtype, contents).unwrap_err();
+            assert!(refused.contains(reason), "{refused}");
+        }
+    }
+
+    #[test]
+    fn a_caa_value_keeps_its_spaces() {
+        let wanted = set(
+            "example.com",
+            "CAA",
+            &["128 issue \"ca.example; account=7\""],
+        );
+        let properties = properties(&wanted).unwrap();
+        assert_eq!(
+            properties["caaRecords"],
+            json!([{"flags": 128, "tag": "issue", "value": "ca.example; account=7"}])
+        );
+        let listed = json!({"name": "@", "type": "Microsoft.Network/dnszones/CAA", "properties": properties});
+        assert_eq!(read("example.com", &listed), Some(wanted));
+    }
+}
