@@ -1,0 +1,7 @@
+module westcn
+
+go 1.24
+
+require portolan v0.0.0
+
+replace portolan => ../../examples/plugins/go/portolan
