@@ -1,6 +1,9 @@
 //! Line codes.
 
-use crate::sets::DEFAULT_LINE;
+use crate::{
+    dns::{DnsLine, Error},
+    sets::DEFAULT_LINE,
+};
 
 /// The codes that mean the same at every provider: clients on no other line, China Telecom, China
 /// Unicom, China Mobile, the education network, and clients outside mainland China.
@@ -30,5 +33,30 @@ impl Codes {
     pub fn ours<'a>(&self, code: &'a str) -> &'a str {
         let place = self.0.iter().position(|theirs| *theirs == code);
         place.map_or(code, |place| SHARED[place])
+    }
+
+    /// The result of [`Provider::lines`](crate::Provider::lines) for the service's codes and labels: the default line
+    /// first, and each line once.
+    pub fn list(&self, lines: Vec<(String, String)>) -> Vec<DnsLine> {
+        let mut listed = vec![DnsLine {
+            code: DEFAULT_LINE.to_owned(),
+            label: "Default".to_owned(),
+        }];
+        for (code, label) in lines {
+            let code = self.ours(&code).to_owned();
+            if listed.iter().all(|line| line.code != code) {
+                listed.push(DnsLine { code, label });
+            }
+        }
+        listed
+    }
+}
+
+/// An account's custom lines, or none if the service refuses to list them: an edition or an access key without them
+/// can still use the other lines.
+pub fn custom<T>(listed: Result<Vec<T>, Error>) -> Result<Vec<T>, Error> {
+    match listed {
+        Err(Error::Auth(_) | Error::Invalid(_) | Error::NotFound(_)) => Ok(Vec::new()),
+        listed => listed,
     }
 }

@@ -9,14 +9,19 @@
 //! leaves no moment without an answer.
 
 mod apply;
+mod explain;
 mod failure;
 mod steps;
+mod weights;
+mod zone;
 
 use std::cmp::Ordering;
 
 pub use apply::{apply, concerned};
 pub use failure::{Failure, half_made};
 pub use steps::{Step, steps};
+pub use weights::{PLAIN_WEIGHT, hide_weights, takes_weight, weighted};
+pub use zone::HostedZone;
 
 use crate::{
     Host, Provider,
@@ -53,6 +58,10 @@ impl Item for Record {
 
 /// What a provider can do with the single records of its service.
 pub trait Records: Provider {
+    /// Set it if the service's error codes do not tell a duplicate, a clash with a CNAME or a deleted record from
+    /// other bad input. After a refusal, [`apply`] then reads the name again to find out.
+    const VAGUE_REFUSALS: bool = false;
+
     /// All records of the zone or of one name, of any type, or an error if some cannot be read.
     /// [`listed`] reads paged lists.
     fn records(
@@ -93,6 +102,12 @@ pub trait Records: Provider {
 
     /// Deletes a record.
     fn delete(&self, host: &dyn Host, zone: &str, record: &Record) -> Result<(), Failure>;
+
+    /// Writes what the service stores for a set as a whole, after all of its records are written.
+    fn finish(&self, host: &dyn Host, zone: &str, set: &RecordSet) -> Result<(), Failure> {
+        let _ = (host, zone, set);
+        Ok(())
+    }
 }
 
 /// The record sets of the zone or of one name, on one page: such services page by record, in an order
@@ -106,6 +121,32 @@ pub fn read<R: Records>(
     let records = service.records(host, zone, name)?;
     let types = R::describe().record_types;
     Ok(RecordPage::whole(sets(records, &types)))
+}
+
+/// Pauses the record that [`Records::write`] has just added, if `value` is not to be served. It looks the record up, so
+/// the service need not return its id.
+pub fn pause_added<R: Records>(
+    service: &R,
+    host: &dyn Host,
+    zone: &str,
+    set: &RecordSet,
+    value: &RecordValue,
+) -> Result<(), Failure> {
+    if value.enabled {
+        return Ok(());
+    }
+    let pause = || {
+        let found = service.records(host, zone, Some(&set.key.name))?;
+        let is_new = |it: &&Record| it.key == set.key && it.value.content == value.content;
+        let unlisted = || Error::Transient(format!("{} is not listed yet", value.content));
+        service.switch(
+            host,
+            zone,
+            found.iter().find(is_new).ok_or_else(unlisted)?,
+            false,
+        )
+    };
+    pause().map_err(|failure| failure.after("after it was added"))
 }
 
 /// The records of the zone or of one name, from a paged list: see [`pages::all`]. `read` also gets a

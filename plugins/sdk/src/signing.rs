@@ -2,9 +2,17 @@
 //! the vendors' formats.
 //!
 //! Only the daemon knows the secret. A plugin writes a request in canonical form, lets the daemon
-//! compute [`Host::hmac`](crate::Host::hmac) over it, and puts the result into a header.
+//! compute [`Host::hmac`](crate::Host::hmac) over it, and puts the result into a header. [`V4`] does all of
+//! that for the variants of AWS Signature Version 4, and [`Draft`] a part of it for other signatures.
 
+mod body;
+mod draft;
+mod v4;
+
+pub use body::Body;
+pub use draft::{Draft, KEY_ID, SECRET, SESSION_TOKEN};
 use sha2::{Digest, Sha256};
+pub use v4::V4;
 
 use crate::http::encode;
 

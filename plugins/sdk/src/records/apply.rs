@@ -1,7 +1,9 @@
 //! Makes changes, one call after the other.
 
 use super::{
-    Failure, Record, Records, of_key, set, sets,
+    Failure, Record, Records,
+    explain::explain,
+    of_key, set, sets,
     steps::{Step, steps},
 };
 use crate::{
@@ -92,7 +94,8 @@ impl<R: Records> Apply<'_, R> {
             }
         }
         for (done, step) in steps.iter().enumerate() {
-            let failure = match self.step(change, step) {
+            let result = self.step(change, step);
+            let failure = match result.map_err(|failure| self.explained(failure, change, step)) {
                 Ok(()) => continue,
                 Err(Failure::Gone(_)) if done == 0 => return Ok(Outcome::Stale),
                 Err(Failure::Duplicate(error)) => match self.stands_as_wanted(change) {
@@ -109,7 +112,27 @@ impl<R: Records> Apply<'_, R> {
             };
             return Err(failure.into());
         }
+        if let Some(after) = &change.after {
+            let finished = self.service.finish(self.host, self.zone, after);
+            finished.map_err(|failure| failure.after("after its records were written"))?;
+        }
         Ok(Outcome::Applied)
+    }
+
+    /// The failure of a step, made more precise if the service's refusals are vague.
+    fn explained(&self, failure: Failure, change: &Change, step: &Step<'_>) -> Failure {
+        match failure {
+            Failure::Other(
+                error @ (Error::Invalid(_) | Error::NotFound(_) | Error::Conflict(_)),
+            ) if R::VAGUE_REFUSALS => {
+                let name = Some(change.key.name.as_str());
+                match self.service.records(self.host, self.zone, name) {
+                    Ok(records) => explain(error, &change.key, step, &records),
+                    Err(_) => Failure::Other(error),
+                }
+            }
+            failure => failure,
+        }
     }
 
     /// Whether someone else has just written what this change wants.

@@ -1,0 +1,58 @@
+//! Weights, at services that have them for addresses and CNAMEs. Pure.
+
+use std::ops::RangeInclusive;
+
+use super::{Record, by_key};
+use crate::{
+    dns::{Error, RecordSet},
+    pages::sort,
+    sets::show,
+};
+
+/// The weight of a value that was given none, where it needs one.
+pub const PLAIN_WEIGHT: u32 = 1;
+
+/// Whether records of this type can have weights.
+pub fn takes_weight(rtype: &str) -> bool {
+    matches!(rtype, "A" | "AAAA" | "CNAME")
+}
+
+/// A desired set in which all values have a weight or none has, or why the service cannot hold its weights.
+pub fn weighted(mut set: RecordSet, range: RangeInclusive<u32>) -> Result<RecordSet, Error> {
+    if set.values.iter().all(|value| value.weight.is_none()) {
+        return Ok(set);
+    }
+    let mut fits = takes_weight(&set.key.rtype);
+    for value in &mut set.values {
+        fits &= range.contains(value.weight.get_or_insert(PLAIN_WEIGHT));
+    }
+    if fits {
+        return Ok(set);
+    }
+    Err(Error::Unsupported(format!(
+        "{}: this provider has weights from {} to {}, and only for A, AAAA and CNAME",
+        show(&set),
+        range.start(),
+        range.end()
+    )))
+}
+
+/// The same records in another order, without the weights of the sets in which they mean nothing. `matter` decides
+/// that for each set that has weights.
+pub fn hide_weights(
+    records: &[Record],
+    matter: &mut dyn FnMut(&[&Record]) -> Result<bool, Error>,
+) -> Result<Vec<Record>, Error> {
+    let mut sorted: Vec<&Record> = records.iter().collect();
+    sort(&mut sorted, by_key);
+    let mut shown = Vec::with_capacity(records.len());
+    for set in sorted.chunk_by(|one, other| one.key == other.key) {
+        let are_shown = set.iter().any(|it| it.value.weight.is_some()) && matter(set)?;
+        for record in set {
+            let mut record = Record::clone(record);
+            record.value.weight.take_if(|_| !are_shown);
+            shown.push(record);
+        }
+    }
+    Ok(shown)
+}

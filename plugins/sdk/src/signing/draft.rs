@@ -1,0 +1,126 @@
+//! A request that is complete except for its signature.
+
+use super::{Body, in_order, query, sha256_hex};
+use crate::{
+    Endpoint, Host,
+    credentials::{Encoding, Part},
+    dns::Error,
+    http::{Effect, Method, PartsRequest, Request, Response},
+};
+
+/// The credential that is the public half of an access key.
+pub const KEY_ID: &str = "access-key-id";
+/// The credential that is its secret half.
+pub const SECRET: &str = "secret-access-key";
+/// The credential that a temporary key has beside these.
+pub const SESSION_TOKEN: &str = "session-token";
+
+/// A request to a JSON API, in the order and spelling that signatures want. All its headers are signed.
+#[derive(Clone, Debug)]
+pub struct Draft<'a> {
+    origin: &'a str,
+    method: Method,
+    /// Percent-encoded.
+    pub path: &'a str,
+    /// Sorted and percent-encoded, without the `?`.
+    pub query: String,
+    /// Sorted by their names, which are in lower case. A value may be a credential.
+    pub headers: Vec<(&'a str, Part)>,
+    /// Empty for none.
+    pub body: Vec<u8>,
+}
+
+impl<'a> Draft<'a> {
+    /// A request with the headers `content-type` and `host`. `path` is percent-encoded, `parameters` are not.
+    pub fn new(
+        endpoint: &'a Endpoint,
+        method: Method,
+        path: &'a str,
+        parameters: Vec<(&str, String)>,
+        body: Option<&Body>,
+    ) -> Self {
+        Self {
+            origin: &endpoint.origin,
+            method,
+            path,
+            query: query(&in_order(parameters)),
+            headers: vec![
+                ("content-type", "application/json".into()),
+                ("host", endpoint.authority.as_str().into()),
+            ],
+            body: body.map(Body::to_bytes).unwrap_or_default(),
+        }
+    }
+
+    /// Adds a header, whose name is in lower case.
+    #[must_use]
+    pub fn header(mut self, name: &'a str, value: Part) -> Self {
+        let place = self.headers.partition_point(|(other, _)| *other < name);
+        self.headers.insert(place, (name, value));
+        self
+    }
+
+    /// Adds a header with [`SESSION_TOKEN`], if the binding has one.
+    #[must_use]
+    pub fn session_token(self, host: &dyn Host, name: &'a str, encoding: Encoding) -> Self {
+        match host.holds(SESSION_TOKEN) {
+            true => self.header(name, Part::secret(SESSION_TOKEN, encoding)),
+            false => self,
+        }
+    }
+
+    /// The method, as signatures write it.
+    pub fn method(&self) -> &'static str {
+        match self.method {
+            Method::Get => "GET",
+            Method::Head => "HEAD",
+            Method::Post => "POST",
+            Method::Put => "PUT",
+            Method::Patch => "PATCH",
+            Method::Delete => "DELETE",
+        }
+    }
+
+    /// The names of the headers as signatures list them: `content-type;host`.
+    pub fn header_names(&self) -> String {
+        let names: Vec<&str> = self.headers.iter().map(|(name, _)| *name).collect();
+        names.join(";")
+    }
+
+    /// 32 hexadecimal digits that only the same request in the same nanosecond has, too. The sandbox has no randomness.
+    pub fn nonce(&self, host: &dyn Host) -> String {
+        let (now, body) = (host.now(), sha256_hex(&self.body));
+        let (method, path, query) = (self.method(), self.path, &self.query);
+        let unique = format!(
+            "{} {} {method} {path} {query} {body}",
+            now.seconds, now.nanoseconds
+        );
+        let mut nonce = sha256_hex(unique.as_bytes());
+        nonce.truncate(32);
+        nonce
+    }
+
+    /// Sends the request with the header `authorization`: `before`, [`KEY_ID`], `after`.
+    pub fn send(
+        self,
+        host: &dyn Host,
+        effect: Effect,
+        [before, after]: [&str; 2],
+    ) -> Result<Response, Error> {
+        let mark = if self.query.is_empty() { "" } else { "?" };
+        let url = format!("{}{}{mark}{}", self.origin, self.path, self.query);
+        let key_id = Part::secret(KEY_ID, Encoding::Raw);
+        let authorization = vec![before.into(), key_id, after.into()];
+        let mut headers = vec![("authorization".to_owned(), authorization)];
+        // The daemon sends `host` itself.
+        let sent = self.headers.into_iter().filter(|(name, _)| *name != "host");
+        headers.extend(sent.map(|(name, value)| (name.to_owned(), vec![value])));
+        let request = PartsRequest {
+            method: self.method,
+            url: vec![Part::Text(url)],
+            headers,
+            body: vec![Part::Bytes(self.body)],
+        };
+        Request::send_parts(host, &request, effect)
+    }
+}
