@@ -1,0 +1,97 @@
+//! What the API returns. An empty list may be null.
+
+use portolan_plugin::{
+    content::from_plain,
+    dns::{RecordKey, RecordValue},
+    names::{absolute, without_dot},
+    records::{HostedZone, Record},
+};
+use serde::Deserialize;
+
+use crate::line;
+
+/// The edition that has lines for provinces.
+pub(crate) const ENTERPRISE: u32 = 2;
+
+/// The reply to any request. Each fills in its own part; an error fills in `code`, `message` and `request_id`. It is
+/// one type, because the code to parse a type adds some KB to the component.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Reply {
+    pub(crate) is_truncated: Option<bool>,
+    pub(crate) next_marker: Option<String>,
+    pub(crate) zones: Option<Vec<Named>>,
+    pub(crate) records: Option<Vec<ServiceRecord>>,
+    pub(crate) line_list: Option<Vec<Named>>,
+    pub(crate) code: Option<String>,
+    pub(crate) message: Option<String>,
+    pub(crate) request_id: Option<String>,
+}
+
+/// A zone, or a line group.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Named {
+    pub(crate) name: String,
+    product_version: Option<String>,
+}
+
+impl Named {
+    /// Requests address a zone by its name as the service spells it, which may be in Unicode.
+    pub(crate) fn hosted(self) -> HostedZone {
+        let (edition, min_ttl) = match self.product_version.as_deref() {
+            Some("flagship") => (ENTERPRISE, 1),
+            Some("discount") => (1, 120),
+            // Every edition allows what the free one does.
+            _ => (0, 300),
+        };
+        HostedZone {
+            id: without_dot(&self.name),
+            name: self.name,
+            edition,
+            min_ttl,
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct ServiceRecord {
+    id: String,
+    rr: String,
+    #[serde(rename = "type")]
+    rtype: String,
+    line: String,
+    value: String,
+    ttl: u32,
+    status: String,
+    priority: Option<u16>,
+    description: Option<String>,
+}
+
+impl ServiceRecord {
+    /// Its extras are its description as a JSON string, which is one line.
+    pub(crate) fn into_record(self, zone: &str) -> Record {
+        let description = self.description.filter(|text| !text.is_empty());
+        // A preference of 0 may be left out.
+        let preference = Some(self.priority.unwrap_or(0));
+        let line = line::from_service(&self.line);
+        Record {
+            id: self.id,
+            ttl: self.ttl,
+            value: RecordValue {
+                enabled: self.status == "running",
+                ..RecordValue::new(from_plain(&self.rtype, preference, &self.value))
+            },
+            key: RecordKey::new(absolute(&self.rr, zone), self.rtype, &line),
+            locked: None,
+            extras: description
+                .and_then(|text| serde_json::to_string(&text).ok())
+                .unwrap_or_default(),
+        }
+    }
+}
+
+/// The description that a record was read with.
+pub(crate) fn description(record: &Record) -> Option<String> {
+    serde_json::from_slice(record.extras.as_bytes()).ok()
+}

@@ -1,0 +1,13 @@
+//! Portolan plugin for Volcengine TrafficRoute DNS (API `dns`, 2018-08-01).
+//!
+//! The service manages single records, of which the SDK makes record sets. `client` signs the API's requests and
+//! interprets its errors; `reply` has what it returns.
+
+mod client;
+mod reply;
+mod volcengine;
+
+pub use volcengine::Volcengine;
+
+portolan_plugin::manifest!("manifest.json");
+portolan_plugin::export_provider!(Volcengine);

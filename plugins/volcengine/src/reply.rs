@@ -1,0 +1,137 @@
+//! What the API returns. An empty list may be null.
+
+use portolan_plugin::{
+    content::from_plain,
+    dns::{RecordKey, RecordValue},
+    lines::Codes,
+    names::absolute,
+    pages::Item,
+    records::{HostedZone, Record, takes_weight},
+};
+use serde::Deserialize;
+
+pub(crate) const LINES: Codes = Codes(["default", "telecom", "unicom", "mobile", "edu", "oversea"]);
+
+/// The result of any action. Each fills in its own part. It is one type, because the code to parse a type adds some KB
+/// to the component.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Reply {
+    #[serde(alias = "Total")]
+    pub(crate) total_count: Option<usize>,
+    pub(crate) zones: Option<Vec<Zone>>,
+    pub(crate) records: Option<Vec<ServiceRecord>>,
+    pub(crate) record_sets: Option<Vec<ServiceSet>>,
+    pub(crate) lines: Option<Vec<Line>>,
+    pub(crate) customer_lines: Option<Vec<Line>>,
+    #[serde(rename = "RecordID")]
+    pub(crate) record_id: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Zone {
+    #[serde(rename = "ZID")]
+    id: u64,
+    zone_name: String,
+    trade_code: Option<String>,
+}
+
+impl Zone {
+    /// The edition is the highest level of lines that the zone can use.
+    pub(crate) fn hosted(self) -> HostedZone {
+        let (edition, min_ttl) = match self.trade_code.as_deref() {
+            Some("ultimate_exclusive_inner") => (5, 1),
+            Some("ultimate_inner") => (4, 1),
+            Some("enterprise_inner") => (3, 60),
+            Some("professional_inner") => (2, 300),
+            // Every edition allows what the free one does.
+            _ => (1, 600),
+        };
+        HostedZone {
+            name: self.zone_name,
+            id: self.id.to_string(),
+            edition,
+            min_ttl,
+        }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct ServiceRecord {
+    #[serde(rename = "RecordID")]
+    id: String,
+    host: String,
+    #[serde(rename = "Type")]
+    rtype: String,
+    line: String,
+    value: String,
+    #[serde(rename = "TTL")]
+    ttl: u32,
+    enable: bool,
+    weight: Option<u32>,
+    remark: Option<String>,
+}
+
+impl ServiceRecord {
+    /// The record with the weight that is stored, whether or not it counts.
+    pub(crate) fn into_record(self, zone: &str) -> Record {
+        let remark = self.remark.filter(|remark| !remark.is_empty());
+        Record {
+            id: self.id,
+            ttl: self.ttl,
+            value: RecordValue {
+                content: from_plain(&self.rtype, None::<u16>, &self.value),
+                weight: self.weight.filter(|_| takes_weight(&self.rtype)),
+                enabled: self.enable,
+            },
+            key: key(zone, &self.host, self.rtype, &self.line),
+            locked: None,
+            extras: remark.map_or_else(String::new, |remark| format!("remark {remark}")),
+        }
+    }
+}
+
+/// What the service stores for the records of one name, type and line together.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct ServiceSet {
+    #[serde(rename = "ID")]
+    id: String,
+    host: String,
+    #[serde(rename = "Type")]
+    rtype: String,
+    line: String,
+    /// Whether load balancing is on. Only then do weights count.
+    #[serde(default)]
+    pub(crate) weight_enabled: bool,
+}
+
+impl ServiceSet {
+    pub(crate) fn key(&self, zone: &str) -> RecordKey {
+        key(zone, &self.host, self.rtype.clone(), &self.line)
+    }
+}
+
+impl Item for ServiceSet {
+    fn id(&self) -> &str {
+        &self.id
+    }
+}
+
+/// One of the service's lines, or one of the account's own.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Line {
+    #[serde(alias = "Line")]
+    pub(crate) value: String,
+    #[serde(alias = "NameCN")]
+    pub(crate) name: String,
+    #[serde(default)]
+    pub(crate) level: u32,
+}
+
+fn key(zone: &str, host: &str, rtype: String, line: &str) -> RecordKey {
+    RecordKey::new(absolute(host, zone), rtype, LINES.ours(line))
+}
