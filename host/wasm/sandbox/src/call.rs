@@ -20,7 +20,7 @@ use crate::meter::{Interruption, metered};
 use crate::plugin::Inner;
 use crate::quota::QuotaAccount;
 use crate::state::State;
-use crate::{CallError, CallSite, Plugin, PolicyError, ProviderError};
+use crate::{CallError, CallSite, Limits, Plugin, PolicyError, ProviderError};
 
 /// The work of a call in its store.
 type Run<T> = Box<dyn for<'a> FnOnce(&'a Exports, &'a mut Store<State>) -> Running<'a, T> + Send>;
@@ -71,7 +71,9 @@ impl BoundPlugin {
         let run: Run<R> =
             Box::new(move |exports, store| Box::pin(exports.call(store, function, arguments)));
         let span = portolan_trace::child!("plugin.call", plugin = %at.plugin, function);
-        let returned = admitted(inner, &self.binding, &at, http, run);
+        let own = &self.binding.grants.access.limits;
+        let limits = own.apply(&inner.limits, &self.plugin.manifest().limits);
+        let returned = admitted(inner, &self.binding, limits, &at, http, run);
         let returned = returned.instrument(span.clone()).await;
         let result = returned.and_then(|(value, denial)| {
             accept(value, denial.as_deref()).map_err(|rejection| {
@@ -118,6 +120,7 @@ impl BoundPlugin {
 async fn admitted<T: Send + 'static>(
     inner: &Arc<Inner>,
     binding: &Arc<Binding>,
+    limits: Limits,
     at: &CallSite,
     http: Http,
     run: Run<T>,
@@ -131,6 +134,12 @@ async fn admitted<T: Send + 'static>(
     let options = &inner.sandbox.options;
     let limit = ("plugin_concurrency", options.plugin_concurrency);
     let share = slot(inner, at, &binding.slots, limit).await?;
+    // Before the slots that others need, because a file may be slow.
+    let credentials = binding.guard.credentials().await;
+    let credentials = credentials.map_err(|reason| CallError::Host {
+        at: at.clone(),
+        reason,
+    })?;
     let own = slot(inner, at, &inner.slots, limit).await?;
     let limit = ("concurrency", options.concurrency);
     let shared = slot(inner, at, &inner.sandbox.slots, limit).await?;
@@ -149,11 +158,11 @@ async fn admitted<T: Send + 'static>(
     let task = {
         let (inner, binding, at) = (inner.clone(), binding.clone(), at.clone());
         let budget = match http {
-            Http::Allowed => Budget::new(&inner.limits, QuotaAccount::current()),
-            Http::Refused => Budget::none(),
+            Http::Allowed => Budget::new(&limits, QuotaAccount::current(), credentials),
+            Http::Refused => Budget::none(credentials),
         };
         inner.sandbox.clone().handle().spawn(async move {
-            let result = instance(&inner, binding, at, budget, run).await;
+            let result = instance(&inner, binding, &limits, at, budget, run).await;
             // Only now is the instance's slot in the pool free again.
             drop((share, own, shared));
             result
@@ -194,11 +203,11 @@ async fn slot(
 async fn instance<T>(
     inner: &Arc<Inner>,
     binding: Arc<Binding>,
+    limits: &Limits,
     at: CallSite,
     budget: Budget,
     run: Run<T>,
 ) -> Result<(T, Option<String>), CallError> {
-    let limits = &inner.limits;
     let _ticking = inner.sandbox.ticker.tick();
     let log = CallLog::new(at.clone(), limits, inner.sandbox.journal.clone());
     let mut store = Store::new(
@@ -230,7 +239,7 @@ async fn instance<T>(
     let denial = store.data().denial();
     let error = match called {
         Ok(Some(Ok(value))) => return Ok((value, denial)),
-        Ok(Some(Err(error))) => ended(inner, at, store.data(), &error),
+        Ok(Some(Err(error))) => ended(inner, limits, at, store.data(), &error),
         Ok(None) => CallError::Compute { at, limit: compute },
         Err(_) => CallError::Deadline {
             at,
@@ -241,8 +250,13 @@ async fn instance<T>(
 }
 
 /// Why a call ended without a result.
-fn ended(inner: &Inner, at: CallSite, state: &State, error: &wasmtime::Error) -> CallError {
-    let limits = &inner.limits;
+fn ended(
+    inner: &Inner,
+    limits: &Limits,
+    at: CallSite,
+    state: &State,
+    error: &wasmtime::Error,
+) -> CallError {
     if state.meter.ended == Some(Interruption::Memory) {
         let limit = limits.memory_bytes;
         return CallError::Memory { at, limit };

@@ -9,7 +9,7 @@ use secrecy::SecretString;
 use serde::{Deserialize, Deserializer, Serialize};
 use url::{Host, Url};
 
-use crate::{host_name, server::DnsServer};
+use crate::{Access, host_name, server::DnsServer};
 
 /// The grants of one binding (a plugin with settings and credentials).
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -29,6 +29,24 @@ pub struct Grants {
     /// The most requests per second, instead of the rates in the manifest.
     #[serde(default)]
     pub requests_per_second: Option<NonZeroU32>,
+    /// How it reaches its hosts.
+    #[serde(default)]
+    pub access: Access,
+    /// `USER:PASSWORD` for its proxy.
+    #[serde(default)]
+    pub proxy_login: Option<SecretString>,
+    /// The private key of its client certificate, in PEM.
+    #[serde(default)]
+    pub client_key: Option<SecretString>,
+}
+
+impl Grants {
+    /// Whether it has a credential of this name, stored or from a file.
+    pub(crate) fn has_credential(&self, name: &str) -> bool {
+        let rotating = self.access.rotating_credentials.as_ref();
+        self.credentials.contains_key(name)
+            || rotating.is_some_and(|it| it.fields.contains_key(name))
+    }
 }
 
 /// A destination to which a binding may send requests: a scheme, a host and a port.

@@ -3,10 +3,13 @@
 //!
 //! A request is sent only if a grant covers its scheme, host and port, if its address is public or
 //! granted as private, and if the call's budget allows it. Every redirect is checked in the same
-//! way. Credentials are inserted last and masked in the response.
+//! way. Credentials are inserted last and masked in the response. A binding with a proxy makes no
+//! connection but through a `tunnel`.
 
 mod budget;
 mod client;
+mod credential_file;
+mod credentials;
 mod denial;
 mod dns;
 mod fill;
@@ -15,14 +18,16 @@ mod redirect;
 mod resolve;
 mod tape;
 mod target;
+mod tls;
+mod tunnel;
+mod tunnel_client;
 
 use std::{
-    error::Error as _,
     sync::{Arc, OnceLock},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
-use http::{HeaderMap, StatusCode, header::CONTENT_ENCODING};
+use http::{StatusCode, header::CONTENT_ENCODING};
 use portolan_credentials::{CredentialError, Credentials};
 
 #[cfg(feature = "fuzzing")]
@@ -34,7 +39,14 @@ pub(crate) use self::{
     message::{HttpError, Request, Response},
     resolve::SystemLookup,
 };
-use self::{message::Hop, resolve::NotPublic, target::origin};
+use self::{
+    client::{Client, SendError},
+    credentials::CredentialSource,
+    message::Hop,
+    resolve::NotPublic,
+    target::origin,
+    tunnel::TunnelError,
+};
 pub use self::{
     resolve::Lookup,
     tape::{Exchange, Tape},
@@ -49,12 +61,12 @@ use crate::{
 pub(crate) struct Guard {
     plugin: String,
     grants: Arc<Grants>,
-    pub(crate) credentials: Credentials,
+    credentials: CredentialSource,
     rates: Vec<Rate>,
     /// For calls that come without one.
     account: Arc<QuotaAccount>,
     setup: Arc<ClientSetup>,
-    client: OnceLock<Result<reqwest::Client, String>>,
+    client: OnceLock<Result<Client, String>>,
     metrics: Metrics,
 }
 
@@ -67,7 +79,11 @@ impl Guard {
     ) -> Self {
         Self {
             plugin: manifest.name.clone(),
-            credentials: Credentials::new(manifest.credentials.clone(), grants.credentials.clone()),
+            credentials: CredentialSource::new(
+                &manifest.credentials,
+                grants.clone(),
+                &setup.credential_files,
+            ),
             rates: quota::rates(&manifest.rates, grants.requests_per_second),
             account: Arc::<Quotas>::default().account(Priority::Failover, 0),
             grants,
@@ -75,6 +91,17 @@ impl Guard {
             client: OnceLock::new(),
             metrics,
         }
+    }
+
+    /// The credentials for a call that begins now. The error says why there are none.
+    pub(crate) async fn credentials(&self) -> Result<Arc<Credentials>, String> {
+        self.credentials.current().await
+    }
+
+    /// The time for the whole response to one request.
+    fn request_time(&self) -> Duration {
+        let own = self.grants.access.limits.request_ms;
+        own.map_or(self.setup.request, Duration::from_millis)
     }
 
     /// Sends one request, follows redirects, and returns the whole response.
@@ -85,7 +112,7 @@ impl Guard {
     ) -> Result<Response, HttpError> {
         let result = self.answer(budget, &request).await;
         // The target of a redirect may have a credential in it.
-        let result = result.map_err(|error| error.map(|text| self.credentials.mask().text(text)));
+        let result = result.map_err(|error| error.map(|text| budget.credentials.mask().text(text)));
         self.metrics.http(
             &self.plugin,
             result.as_ref().map_or_else(HttpError::kind, |_| "ok"),
@@ -98,7 +125,8 @@ impl Guard {
 
     async fn answer(&self, budget: &Budget, request: &Request) -> Result<Response, HttpError> {
         budget.check()?;
-        let hop = self.fill(request)?;
+        let credentials = &*budget.credentials;
+        let hop = self.fill(credentials, request)?;
         let tape = self.setup.tape.get();
         let response = match tape.and_then(|tape| tape.play(request)) {
             Some(recorded) => budget.request(hop.size()).and(recorded)?,
@@ -106,10 +134,10 @@ impl Guard {
         };
         if response.status == StatusCode::UNAUTHORIZED {
             for token in request.credentials() {
-                self.credentials.forget(token, Instant::now());
+                credentials.forget(token, Instant::now());
             }
         }
-        let response = self.masked(response);
+        let response = masked(credentials, response);
         if let Some(tape) = tape {
             tape.record(request, &response);
         }
@@ -120,7 +148,7 @@ impl Guard {
         for _ in 0..=self.setup.redirects {
             budget.request(hop.size())?;
             self.turn(budget, &origin(&hop.url)).await?;
-            let limit = self.setup.request;
+            let limit = self.request_time();
             let mut response = tokio::time::timeout(limit, self.exchange(&hop, budget))
                 .await
                 .map_err(|_| {
@@ -133,8 +161,8 @@ impl Guard {
                 return Ok(response);
             };
             // A login may answer with a cookie and a redirect.
-            self.take_tokens(&mut response);
-            hop = self.redirected(hop, response.status, &location)?;
+            take_tokens(&budget.credentials, &mut response);
+            hop = self.redirected(&budget.credentials, hop, response.status, &location)?;
         }
         let redirects = self.setup.redirects;
         Err(HttpError::Limit(format!(
@@ -166,25 +194,11 @@ impl Guard {
     async fn exchange(&self, hop: &Hop, budget: &Budget) -> Result<Response, HttpError> {
         let client = self
             .client
-            .get_or_init(|| {
-                self.setup
-                    .client(&self.grants)
-                    .map_err(|error| error.to_string())
-            })
+            .get_or_init(|| Client::new(&self.grants, &self.setup))
             .as_ref()
             .map_err(|error| HttpError::NotSent(format!("no HTTP client: {error}")))?;
-        let headers: HeaderMap = hop
-            .headers
-            .iter()
-            .map(|header| (header.name.clone(), header.value.clone()))
-            .collect();
-        let mut response = client
-            .request(hop.method.clone(), hop.url.clone())
-            .headers(headers)
-            .body(hop.body.clone())
-            .send()
-            .await
-            .map_err(|error| self.failed(hop, &error))?;
+        let sent = client.send(hop).await;
+        let mut response = sent.map_err(|error| self.failed(hop, &error))?;
         let status = response.status();
         let headers = std::mem::take(response.headers_mut());
         let mut encodings = headers.get_all(CONTENT_ENCODING).iter();
@@ -218,54 +232,32 @@ impl Guard {
                         body,
                     });
                 }
-                Err(error) => return Err(self.failed(hop, &error)),
+                Err(error) => return Err(self.failed(hop, &error.into())),
             }
         }
     }
 
-    /// Whether the request may have been sent. Only a failure before the connection stood rules
-    /// that out.
-    fn failed(&self, hop: &Hop, error: &reqwest::Error) -> HttpError {
+    /// The error with its causes. Its own text is left out, because that may have the query.
+    fn failed(&self, hop: &Hop, error: &SendError) -> HttpError {
+        let (kind, error): (fn(String) -> HttpError, _) = match error {
+            SendError::Invalid(error) => (HttpError::Invalid, error),
+            SendError::NotConnected(error) => (HttpError::NotSent, error),
+            SendError::Interrupted(error) => (HttpError::Interrupted, error),
+        };
         let mut causes = Vec::new();
         let mut cause = error.source();
         while let Some(error) = cause {
             if let Some(refused) = error.downcast_ref::<NotPublic>() {
                 return self.not_public(&hop.url, refused);
             }
+            if let Some(error) = error.downcast_ref::<TunnelError>() {
+                return self.no_tunnel(&origin(&hop.url), error);
+            }
             causes.push(error.to_string());
             cause = error.source();
         }
         causes.dedup();
-        let text = format!("{}: {}", origin(&hop.url), causes.join(": "));
-        if error.is_builder() {
-            HttpError::Invalid(text)
-        } else if error.is_connect() {
-            HttpError::NotSent(text)
-        } else {
-            HttpError::Interrupted(text)
-        }
-    }
-
-    fn take_tokens(&self, response: &mut Response) {
-        let Response { headers, body, .. } = response;
-        self.credentials.take_tokens(headers, body, Instant::now());
-    }
-
-    fn masked(&self, mut response: Response) -> Response {
-        self.take_tokens(&mut response);
-        let mask = self.credentials.mask();
-        let body = mask.apply(response.body);
-        let header = |(name, value): (String, _)| match name.as_str() {
-            // The response to HEAD has the length of a body that is not there.
-            "content-length" if !body.is_empty() => (name, body.len().to_string().into()),
-            _ => (mask.text(&name), mask.apply(value)),
-        };
-        let headers = response.headers.into_iter().map(header).collect();
-        Response {
-            headers,
-            body,
-            ..response
-        }
+        kind(format!("{}: {}", origin(&hop.url), causes.join(": ")))
     }
 
     /// Computes an HMAC, a hash or a signature with credentials, within the budget.
@@ -275,13 +267,35 @@ impl Guard {
         compute: impl FnOnce(&Credentials) -> Result<Vec<u8>, CredentialError>,
     ) -> Result<Vec<u8>, HttpError> {
         budget.signature()?;
-        let signed = compute(&self.credentials).map_err(|error| self.explain(&error));
+        let signed = compute(&budget.credentials).map_err(|error| self.explain(&error));
         match (&signed, self.setup.tape.get()) {
             (Err(HttpError::Denied(reason)), _) => self.denied(budget, "credential", reason),
             (Ok(signature), Some(tape)) => tape.signed(signature),
             _ => {}
         }
         signed
+    }
+}
+
+fn take_tokens(credentials: &Credentials, response: &mut Response) {
+    let Response { headers, body, .. } = response;
+    credentials.take_tokens(headers, body, Instant::now());
+}
+
+fn masked(credentials: &Credentials, mut response: Response) -> Response {
+    take_tokens(credentials, &mut response);
+    let mask = credentials.mask();
+    let body = mask.apply(response.body);
+    let header = |(name, value): (String, _)| match name.as_str() {
+        // The response to HEAD has the length of a body that is not there.
+        "content-length" if !body.is_empty() => (name, body.len().to_string().into()),
+        _ => (mask.text(&name), mask.apply(value)),
+    };
+    let headers = response.headers.into_iter().map(header).collect();
+    Response {
+        headers,
+        body,
+        ..response
     }
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{LimitAsks, SetupError};
 
 /// The sandbox's limits. "Per call" means one call of one plugin function. A plugin's manifest can
-/// lower these limits, never raise them.
+/// lower these limits, never raise them. A binding can have [`BindingLimits`](crate::BindingLimits).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SandboxOptions {
@@ -41,6 +41,9 @@ pub struct SandboxOptions {
     /// For `https`: a PEM file of certificates to trust in addition to the operating system's, for
     /// services with a private certificate authority. Read once, at start.
     pub extra_ca_file: Option<PathBuf>,
+    /// The directory below which bindings may name files with rotating credentials; none allows no
+    /// such files.
+    pub credentials_dir: Option<PathBuf>,
     /// Per call: lines of log output, including stdout and stderr. Further lines are dropped and
     /// counted.
     pub log_lines: u32,
@@ -89,6 +92,7 @@ impl Default for SandboxOptions {
             connect_ms: 5_000,
             redirects: 5,
             extra_ca_file: None,
+            credentials_dir: None,
             log_lines: 200,
             log_bytes: 64 << 10,
             concurrency: 32,

@@ -6,13 +6,15 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use portolan_credentials::Credentials;
 
 use super::HttpError;
 use crate::{Limits, quota::QuotaAccount};
 
-/// The remaining requests, bytes and time of one call, for all interfaces together, and the last
-/// request that was denied to it.
+/// The remaining requests, bytes and time of one call, for all interfaces together, its credentials,
+/// and the last request that was denied to it.
 pub(crate) struct Budget {
+    pub(crate) credentials: Arc<Credentials>,
     requests: u32,
     sent: usize,
     received: usize,
@@ -31,8 +33,13 @@ struct BudgetUsage {
 }
 
 impl Budget {
-    pub(crate) fn new(limits: &Limits, account: Option<Arc<QuotaAccount>>) -> Self {
+    pub(crate) fn new(
+        limits: &Limits,
+        account: Option<Arc<QuotaAccount>>,
+        credentials: Arc<Credentials>,
+    ) -> Self {
         Self {
+            credentials,
             requests: limits.requests,
             sent: limits.sent_bytes,
             received: limits.received_bytes,
@@ -44,8 +51,9 @@ impl Budget {
     }
 
     /// For functions that must not send requests.
-    pub(crate) fn none() -> Self {
+    pub(crate) fn none(credentials: Arc<Credentials>) -> Self {
         Self {
+            credentials,
             requests: 0,
             sent: 0,
             received: 0,

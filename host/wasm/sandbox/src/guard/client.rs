@@ -1,26 +1,32 @@
-//! The common settings of all bindings' HTTP clients.
+//! The HTTP client of a binding, and the settings that those of all bindings share.
 
 use std::{
+    error::Error,
     sync::{Arc, OnceLock},
     time::Duration,
 };
 
+use http::HeaderMap;
 use portolan_tls::public_https;
 use reqwest::redirect::Policy;
 use rustls::ClientConfig;
 
 use super::{
+    credential_file::CredentialFiles,
+    message::Hop,
     resolve::{GuardedResolver, Lookup},
     tape::Tape,
+    tunnel::Tunnels,
+    tunnel_client::TunnelClient,
 };
 use crate::{Grants, SandboxOptions, SetupError};
 
 /// The user agent, if the plugin sets none.
-const USER_AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
+pub(super) const USER_AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
 
 /// Settings of the guarded HTTP client, which the clients of all bindings share.
 pub(crate) struct ClientSetup {
-    tls: ClientConfig,
+    pub(super) tls: ClientConfig,
     pub(super) lookup: Arc<dyn Lookup>,
     pub(super) connect: Duration,
     /// From the first byte sent to the last byte received.
@@ -28,6 +34,22 @@ pub(crate) struct ClientSetup {
     pub(crate) redirects: u32,
     pub(crate) server: String,
     pub(crate) tape: OnceLock<Arc<Tape>>,
+    pub(crate) credential_files: CredentialFiles,
+}
+
+/// A client that connects only to what a binding's grants allow. It does not follow redirects, keep cookies, use the
+/// proxies of the environment, retry or decompress: the guard decides about each of these.
+pub(super) enum Client {
+    Direct(reqwest::Client),
+    Tunnelled(Box<TunnelClient>),
+}
+
+/// Why a request has no whole response.
+pub(super) enum SendError {
+    Invalid(Box<dyn Error + Send + Sync>),
+    /// Only this rules out that the request was sent.
+    NotConnected(Box<dyn Error + Send + Sync>),
+    Interrupted(Box<dyn Error + Send + Sync>),
 }
 
 impl ClientSetup {
@@ -49,25 +71,61 @@ impl ClientSetup {
             redirects: options.redirects,
             server: options.server.clone(),
             tape: OnceLock::new(),
+            credential_files: CredentialFiles::new(options.credentials_dir.clone()),
         })
     }
+}
 
-    /// A client that connects only to what `grants` allows. It does not follow redirects, keep
-    /// cookies, use proxies, retry or decompress: the guard decides about each of these.
-    pub(crate) fn client(&self, grants: &Arc<Grants>) -> Result<reqwest::Client, reqwest::Error> {
+impl Client {
+    pub(super) fn new(grants: &Arc<Grants>, setup: &Arc<ClientSetup>) -> Result<Self, String> {
+        let tls = setup.tls_of(grants).map_err(|error| error.to_string())?;
+        if let Some(tunnels) = Tunnels::of(grants, setup).map_err(|error| error.to_string())? {
+            let client = TunnelClient::new(tunnels, tls, setup.connect);
+            return Ok(Self::Tunnelled(Box::new(client)));
+        }
         let resolver = GuardedResolver {
             grants: grants.clone(),
-            lookup: self.lookup.clone(),
+            lookup: setup.lookup.clone(),
         };
         reqwest::Client::builder()
-            .tls_backend_preconfigured(self.tls.clone())
+            .tls_backend_preconfigured(tls)
             .dns_resolver(Arc::new(resolver))
             .redirect(Policy::none())
             .retry(reqwest::retry::never())
             .referer(false)
             .no_proxy()
             .user_agent(USER_AGENT)
-            .connect_timeout(self.connect)
+            .connect_timeout(setup.connect)
             .build()
+            .map(Self::Direct)
+            .map_err(|error| error.to_string())
+    }
+
+    pub(super) async fn send(&self, hop: &Hop) -> Result<reqwest::Response, SendError> {
+        let headers: HeaderMap = hop
+            .headers
+            .iter()
+            .map(|header| (header.name.clone(), header.value.clone()))
+            .collect();
+        match self {
+            Self::Tunnelled(client) => client.send(hop, headers).await,
+            Self::Direct(client) => {
+                let request = client.request(hop.method.clone(), hop.url.clone());
+                let request = request.headers(headers).body(hop.body.clone());
+                Ok(request.send().await?)
+            }
+        }
+    }
+}
+
+impl From<reqwest::Error> for SendError {
+    fn from(error: reqwest::Error) -> Self {
+        if error.is_builder() {
+            Self::Invalid(error.into())
+        } else if error.is_connect() {
+            Self::NotConnected(error.into())
+        } else {
+            Self::Interrupted(error.into())
+        }
     }
 }

@@ -3,7 +3,9 @@
 use portolan_credentials::CredentialError;
 use url::Url;
 
-use super::{Budget, DnsError, Guard, HttpError, resolve::NotPublic, target::origin};
+use super::{
+    Budget, DnsError, Guard, HttpError, resolve::NotPublic, target::origin, tunnel::TunnelError,
+};
 use crate::log::{one_line, quoted};
 use crate::options::DEFAULT_SERVER;
 use crate::server::DnsServer;
@@ -107,6 +109,20 @@ impl Guard {
     /// The error for a DNS server with a granted name that resolves to a non-public address.
     pub(super) fn server_not_public(&self, server: &DnsServer, refused: &NotPublic) -> DnsError {
         DnsError::Denied(self.only_private(&server.to_string(), refused))
+    }
+
+    /// The error for a granted origin to which the binding's proxy has opened no tunnel.
+    pub(super) fn no_tunnel(&self, origin: &str, error: &TunnelError) -> HttpError {
+        match error {
+            TunnelError::NotPublic(refused) => {
+                HttpError::Denied(self.only_private(origin, refused))
+            }
+            TunnelError::ProxyNotPublic(refused) => HttpError::Denied(self.denial(
+                &format!("asked for {origin}, but its proxy {refused}"),
+                &format!("set {} --proxy-private true", self.grants.binding),
+            )),
+            TunnelError::Failed(reason) => HttpError::NotSent(format!("{origin}: {reason}")),
+        }
     }
 
     fn only_private(&self, origin: &str, refused: &NotPublic) -> String {

@@ -3,13 +3,15 @@
 use std::{
     io,
     net::{IpAddr, SocketAddr},
+    pin::Pin,
+    task::{Context, Waker},
 };
 
 use portolan_credentials::Use;
 use portolan_tsig::{Algorithm, Dialogue, Expect, Fault, Key};
 use secrecy::ExposeSecret;
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+    io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf},
     net::TcpStream,
     time::timeout,
 };
@@ -18,6 +20,7 @@ use url::Host;
 use super::{
     Budget, Guard, HttpError,
     resolve::{NoAddress, addresses},
+    tunnel::{Stream, Tunnels},
 };
 use crate::server::DnsServer;
 
@@ -87,14 +90,15 @@ impl From<HttpError> for DnsError {
 
 /// The open connection of one call, which its next message can reuse (RFC 7766, section 6.2.1).
 #[derive(Default)]
-pub(crate) struct Connection(Option<(DnsServer, TcpStream)>);
+pub(crate) struct Connection(Option<(DnsServer, Stream)>);
 
 impl Connection {
     /// The connection to this server, unless the server has closed it.
-    fn take(&mut self, server: &DnsServer) -> Option<TcpStream> {
-        let (kept, stream) = self.0.take()?;
-        let silent = |error: io::Error| error.kind() == io::ErrorKind::WouldBlock;
-        let is_open = stream.try_read(&mut [0]).is_err_and(silent);
+    fn take(&mut self, server: &DnsServer) -> Option<Stream> {
+        let (kept, mut stream) = self.0.take()?;
+        let (mut context, mut byte) = (Context::from_waker(Waker::noop()), [0]);
+        let read = Pin::new(&mut stream).poll_read(&mut context, &mut ReadBuf::new(&mut byte));
+        let is_open = read.is_pending();
         (kept == *server && is_open).then_some(stream)
     }
 }
@@ -135,7 +139,7 @@ impl Guard {
             ))
         })?;
         self.check_server(&server)?;
-        let key = request.key.map(|key| self.key(&key)).transpose()?;
+        let key = request.key.map(|key| self.key(budget, &key)).transpose()?;
         let id = rand::random();
         let (mut dialogue, bytes) =
             Dialogue::open(&request.message, key, id, now(), request.expect)
@@ -146,7 +150,7 @@ impl Guard {
             Some(stream) => stream,
             None => self.dial(&server).await?,
         };
-        let limit = self.setup.request;
+        let limit = self.request_time();
         let heard = timeout(limit, exchange(&mut stream, &bytes, &mut dialogue, budget))
             .await
             .unwrap_or_else(|_| Err(interrupted(format!("no whole answer within {limit:?}"))));
@@ -159,18 +163,22 @@ impl Guard {
         }
     }
 
-    fn key(&self, asked: &TsigKey) -> Result<Key, DnsError> {
+    fn key(&self, budget: &Budget, asked: &TsigKey) -> Result<Key, DnsError> {
         let name = &asked.credential;
-        let secret = self.credentials.value(name, Use::Hmac);
+        let secret = budget.credentials.value(name, Use::Hmac);
         let secret = secret.map_err(|error| self.explain(&error))?;
         Key::new(&asked.name, asked.algorithm, secret.expose_secret())
             .map_err(|error| DnsError::Invalid(format!("the credential `{name}`: {error}")))
     }
 
-    /// Connects to the first of the server's addresses that accepts a connection.
-    async fn dial(&self, server: &DnsServer) -> Result<TcpStream, DnsError> {
+    /// Connects to the first of the server's addresses that accepts a connection, through the proxy if there is one.
+    async fn dial(&self, server: &DnsServer) -> Result<Stream, DnsError> {
         let not_sent =
             |reason: &dyn ToString| DnsError::NotSent(format!("{server}: {}", reason.to_string()));
+        if let Some(tunnels) = Tunnels::of(&self.grants, &self.setup).map_err(|it| not_sent(&it))? {
+            let opened = tunnels.open(&server.host, server.port).await;
+            return opened.map_err(|error| self.no_tunnel(&server.to_string(), &error).into());
+        }
         let ips = match &server.host {
             Host::Ipv4(ip) => vec![IpAddr::V4(*ip)],
             Host::Ipv6(ip) => vec![IpAddr::V6(*ip)],
@@ -191,7 +199,7 @@ impl Guard {
                     // Without this, a message would wait for the acknowledgement of the previous
                     // one.
                     let _ = stream.set_nodelay(true);
-                    return Ok(stream);
+                    return Ok(Box::new(stream));
                 }
                 Ok(Err(error)) => last = not_sent(&error),
                 Err(_) => last = not_sent(&format!("no connection within {limit:?}")),
@@ -218,7 +226,7 @@ impl DnsError {
 
 /// Sends the bytes and reads the response messages, within the budget.
 async fn exchange(
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     bytes: &[u8],
     dialogue: &mut Dialogue,
     budget: &Budget,
@@ -229,6 +237,7 @@ async fn exchange(
     let mut framed = length.to_be_bytes().to_vec();
     framed.extend_from_slice(bytes);
     stream.write_all(&framed).await.map_err(lost)?;
+    stream.flush().await.map_err(lost)?;
     let mut messages = Vec::new();
     loop {
         let length = stream.read_u16().await.map_err(lost)?;

@@ -8,7 +8,7 @@ use http::{
         TE, TRAILER, TRANSFER_ENCODING, UPGRADE,
     },
 };
-use portolan_credentials::{Part, Use};
+use portolan_credentials::{Credentials, Part, Use};
 use url::Url;
 
 use super::{
@@ -34,27 +34,27 @@ const LONGEST_HEADER: usize = 64 << 10;
 
 impl Guard {
     /// The first hop of a request.
-    pub(super) fn fill(&self, request: &Request) -> Result<Hop, HttpError> {
-        let url = self.url(&request.url)?;
+    pub(super) fn fill(&self, held: &Credentials, request: &Request) -> Result<Hop, HttpError> {
+        let url = self.url(held, &request.url)?;
         Ok(Hop {
             method: request.method.clone(),
             shown: url.clone(),
             url,
-            headers: self.headers(&request.headers)?,
-            body: self.join(&request.body, Use::Body)?,
+            headers: self.headers(held, &request.headers)?,
+            body: self.join(held, &request.body, Use::Body)?,
             is_body_secret: request.body.iter().any(is_secret),
         })
     }
 
-    fn join(&self, parts: &[Part], place: Use) -> Result<Bytes, HttpError> {
-        let joined = self.credentials.join(parts, place);
+    fn join(&self, held: &Credentials, parts: &[Part], place: Use) -> Result<Bytes, HttpError> {
+        let joined = held.join(parts, place);
         Ok(Bytes::from_owner(
             joined.map_err(|error| self.explain(&error))?,
         ))
     }
 
     /// What precedes the first credential decides where the request goes, and only that is quoted in errors.
-    fn url(&self, parts: &[Part]) -> Result<Url, HttpError> {
+    fn url(&self, held: &Credentials, parts: &[Part]) -> Result<Url, HttpError> {
         let first = parts.iter().position(is_secret);
         let plain = Part::outline(&parts[..first.unwrap_or(parts.len())]);
         let invalid = |reason| HttpError::Invalid(format!("the URL `{plain}…` {reason}"));
@@ -66,11 +66,19 @@ impl Guard {
         if first.is_none() {
             return Ok(url);
         }
-        exact_url(&String::from_utf8_lossy(&self.join(parts, Use::Query)?))
-            .map_err(|_| invalid("is not percent-encoded; give credentials the encoding `form`"))
+        exact_url(&String::from_utf8_lossy(&self.join(
+            held,
+            parts,
+            Use::Query,
+        )?))
+        .map_err(|_| invalid("is not percent-encoded; give credentials the encoding `form`"))
     }
 
-    fn headers(&self, headers: &[(String, Vec<Part>)]) -> Result<Vec<Header>, HttpError> {
+    fn headers(
+        &self,
+        held: &Credentials,
+        headers: &[(String, Vec<Part>)],
+    ) -> Result<Vec<Header>, HttpError> {
         if headers.len() > MOST_HEADERS {
             return Err(HttpError::Invalid(format!(
                 "a request has at most {MOST_HEADERS} headers"
@@ -78,7 +86,7 @@ impl Guard {
         }
         let mut filled = Vec::with_capacity(headers.len() + 1);
         for (name, value) in headers {
-            let header = self.header(name, value)?;
+            let header = self.header(held, name, value)?;
             if header.value.len() > LONGEST_HEADER {
                 return Err(HttpError::Invalid(format!(
                     "the header `{name}` has more than {LONGEST_HEADER} bytes"
@@ -105,15 +113,15 @@ impl Guard {
         Ok(filled)
     }
 
-    fn header(&self, name: &str, parts: &[Part]) -> Result<Header, HttpError> {
+    fn header(&self, held: &Credentials, name: &str, parts: &[Part]) -> Result<Header, HttpError> {
         let name = HeaderName::from_bytes(name.as_bytes())
             .map_err(|_| HttpError::Invalid(format!("`{name}` is not a header name")))?;
         if OWN_HEADERS.contains(&name) || name.as_str().starts_with("proxy-") {
             let text = format!("the host sets the header `{name}`: leave it out");
             return Err(HttpError::Invalid(text));
         }
-        let mut value =
-            HeaderValue::from_maybe_shared(self.join(parts, Use::Header)?).map_err(|_| {
+        let mut value = HeaderValue::from_maybe_shared(self.join(held, parts, Use::Header)?)
+            .map_err(|_| {
                 HttpError::Invalid(format!(
                     "the value of header `{name}` has bytes that HTTP forbids"
                 ))

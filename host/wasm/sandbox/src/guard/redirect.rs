@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use bytes::Bytes;
 use http::{Method, StatusCode, header::CONTENT_TYPE};
+use portolan_credentials::Credentials;
 
 use super::{
     Guard, HttpError,
@@ -15,11 +16,12 @@ impl Guard {
     /// The next hop after a redirect, checked like the first one.
     pub(super) fn redirected(
         &self,
+        credentials: &Credentials,
         hop: Hop,
         status: StatusCode,
         location: &str,
     ) -> Result<Hop, HttpError> {
-        let masked = self.credentials.mask().text(location);
+        let masked = credentials.mask().text(location);
         let unusable = |reason: &dyn Display| {
             let from = origin(&hop.url);
             HttpError::Interrupted(format!(

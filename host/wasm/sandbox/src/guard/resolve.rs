@@ -71,6 +71,15 @@ pub(super) fn addresses(
     host: String,
 ) -> impl Future<Output = Result<Vec<IpAddr>, NoAddress>> + Send + use<> {
     let open = grants.hosts.iter().any(|grant| grant.opens_private(&host));
+    checked(open, lookup, host)
+}
+
+/// The addresses of a name, if all of them are public, or if private ones are `open` to it.
+pub(super) fn checked(
+    open: bool,
+    lookup: &dyn Lookup,
+    host: String,
+) -> impl Future<Output = Result<Vec<IpAddr>, NoAddress>> + Send + use<> {
     let looking = lookup.lookup(host.clone());
     async move {
         let ips = looking.await?;

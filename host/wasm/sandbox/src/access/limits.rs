@@ -1,0 +1,115 @@
+//! The limits that an operator sets for one binding.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::AccessError;
+use crate::{LimitAsks, Limits};
+
+/// A call holds one of the member's slots for this long, at most.
+const LONGEST_MS: u64 = 300_000;
+const MOST_REQUESTS: u64 = 10_000;
+const LEAST_MEMORY: u64 = 1 << 20;
+const MOST_BYTES: u64 = 4 << 30;
+
+/// Limits for each call of one binding, in place of the member's options with the same names. Times and requests may
+/// be higher than those. Bytes take the member's memory, so a higher value has no effect. A lower limit in the plugin's
+/// manifest still applies.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BindingLimits {
+    /// The total time of a call. Milliseconds, up to 300,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deadline_ms: Option<u64>,
+    /// The time for the whole response to one request. Milliseconds, up to 300,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_ms: Option<u64>,
+    /// HTTP requests and DNS messages, up to 10,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests: Option<u32>,
+    /// Bytes of all requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sent_bytes: Option<usize>,
+    /// Bytes of all responses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub received_bytes: Option<usize>,
+    /// Bytes of the plugin's memory, at least 1 MiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_bytes: Option<usize>,
+}
+
+impl BindingLimits {
+    /// Whether it sets none.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(super) fn check(&self) -> Result<(), AccessError> {
+        let bytes = |limit: Option<usize>| limit.map(|it| it as u64);
+        let ranges = [
+            ("deadline_ms", self.deadline_ms, 1, LONGEST_MS),
+            ("request_ms", self.request_ms, 1, LONGEST_MS),
+            ("requests", self.requests.map(u64::from), 1, MOST_REQUESTS),
+            ("sent_bytes", bytes(self.sent_bytes), 1, MOST_BYTES),
+            ("received_bytes", bytes(self.received_bytes), 1, MOST_BYTES),
+            (
+                "memory_bytes",
+                bytes(self.memory_bytes),
+                LEAST_MEMORY,
+                MOST_BYTES,
+            ),
+        ];
+        for (name, value, least, most) in ranges {
+            if value.is_some_and(|value| !(least..=most).contains(&value)) {
+                let reason = format!("must be from {least} to {most}");
+                return Err(AccessError::new(format!("limits.{name}"), reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// The limits of a call. `usual` are those of its plugin, which has asked for `asks`.
+    pub(crate) fn apply(&self, usual: &Limits, asks: &LimitAsks) -> Limits {
+        fn instead<T: Ord + Copy>(own: Option<T>, usual: T, asked: Option<T>) -> T {
+            own.map_or(usual, |own| asked.map_or(own, |asked| own.min(asked)))
+        }
+        let lower = |own: Option<usize>, usual: usize| own.map_or(usual, |own| own.min(usual));
+        Limits {
+            deadline_ms: instead(self.deadline_ms, usual.deadline_ms, asks.deadline_ms),
+            requests: instead(self.requests, usual.requests, asks.requests),
+            sent_bytes: lower(self.sent_bytes, usual.sent_bytes),
+            received_bytes: lower(self.received_bytes, usual.received_bytes),
+            memory_bytes: lower(self.memory_bytes, usual.memory_bytes),
+            ..usual.clone()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SandboxOptions;
+
+    #[test]
+    fn a_binding_raises_time_and_requests_but_not_bytes_and_not_above_the_manifest() {
+        let asks = LimitAsks {
+            requests: Some(700),
+            ..LimitAsks::default()
+        };
+        let usual = SandboxOptions::default().limits(&asks);
+        let own = BindingLimits {
+            deadline_ms: Some(90_000),
+            requests: Some(900),
+            sent_bytes: Some(10),
+            memory_bytes: Some(1 << 30),
+            ..BindingLimits::default()
+        };
+        let expected = Limits {
+            deadline_ms: 90_000,
+            requests: 700,
+            sent_bytes: 10,
+            ..usual.clone()
+        };
+        assert_eq!(own.apply(&usual, &asks), expected);
+    }
+}

@@ -1,0 +1,184 @@
+//! Credentials that this member reads from a file, again and again.
+//!
+//! The file is read before each call. That costs little beside a request, and unlike times of modification or
+//! notifications it misses no change on any file system.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use portolan_secret_file::SecretFields;
+use portolan_text::SecretText;
+use rustix::fs::OFlags;
+use secrecy::{ExposeSecret as _, SecretString};
+
+use crate::RotatingCredentials;
+
+/// How many earlier contents of a file stay masked.
+const REPLACED: usize = 8;
+
+/// The most bytes of one value. The mask takes some dozen times as much.
+const LONGEST_VALUE: usize = 16 << 10;
+
+/// How long a call waits for a file system that hangs.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// How long the values of a file are kept that no binding uses.
+const KEPT_UNUSED: Duration = Duration::from_secs(3600);
+
+type Values = BTreeMap<String, SecretString>;
+
+/// The files of this member. They outlive connections, so that a binding that is changed while its file is unusable
+/// still has the last good values.
+pub(crate) struct CredentialFiles {
+    dir: Option<PathBuf>,
+    /// Each with the time when it was last asked for.
+    files: Mutex<HashMap<RotatingCredentials, (Arc<CredentialFile>, Instant)>>,
+}
+
+/// Some fields of one file.
+pub(crate) struct CredentialFile {
+    dir: Option<PathBuf>,
+    wanted: RotatingCredentials,
+    /// Held during a read, so that an older content never replaces a newer one.
+    reading: Mutex<()>,
+    state: Mutex<FileState>,
+}
+
+/// What is known about a file.
+#[derive(Clone, Default)]
+pub(crate) struct FileState {
+    /// Its last good content, and then those before it.
+    pub(super) contents: Arc<[Values]>,
+    /// Why the last read has failed.
+    pub(crate) fault: Option<String>,
+}
+
+impl CredentialFiles {
+    pub(super) fn new(dir: Option<PathBuf>) -> Self {
+        Self {
+            dir,
+            files: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn get(&self, wanted: &RotatingCredentials) -> Arc<CredentialFile> {
+        let (mut files, now) = (self.files.lock(), Instant::now());
+        let (file, asked) = files.entry(wanted.clone()).or_insert_with(|| {
+            let file = CredentialFile {
+                dir: self.dir.clone(),
+                wanted: wanted.clone(),
+                reading: Mutex::default(),
+                state: Mutex::default(),
+            };
+            (Arc::new(file), now)
+        });
+        *asked = now;
+        let file = Arc::clone(file);
+        files.retain(|_, (file, asked)| Arc::strong_count(file) > 1 || now - *asked < KEPT_UNUSED);
+        file
+    }
+}
+
+impl CredentialFile {
+    /// Reads the file unless there are values already. The error says why there are none.
+    pub(crate) fn read_once(&self) -> Result<(), String> {
+        if self.state.lock().contents.is_empty() {
+            self.update();
+        }
+        self.state.lock().usable()
+    }
+
+    /// Reads the file.
+    pub(crate) async fn refresh(self: &Arc<Self>) -> FileState {
+        let file = Arc::clone(self);
+        let reading = tokio::task::spawn_blocking(move || file.update());
+        if tokio::time::timeout(PATIENCE, reading).await.is_err() {
+            self.note(Err(io::ErrorKind::TimedOut.into()));
+        }
+        self.state.lock().clone()
+    }
+
+    fn update(&self) {
+        match self.reading.try_lock_for(PATIENCE) {
+            // Kubernetes removes the old target of a link just after it has changed the link.
+            Some(_reading) => self.note(self.read().or_else(|_| self.read())),
+            None => self.note(Err(io::ErrorKind::TimedOut.into())),
+        }
+    }
+
+    fn read(&self) -> io::Result<Values> {
+        let unset = || io::Error::other("the option sandbox.credentials_dir is not set");
+        let file = open_below(self.dir.as_deref().ok_or_else(unset)?, &self.wanted.file)?;
+        let fields = SecretFields::parse(&SecretText::read_from(file)?)?;
+        let value = |(name, field): (&String, &String)| match fields.get(field)? {
+            long if long.len() > LONGEST_VALUE => Err(io::Error::other(format!(
+                "its field {field:?} has more than {LONGEST_VALUE} bytes"
+            ))),
+            value => Ok((name.clone(), value.into())),
+        };
+        self.wanted.fields.iter().map(value).collect()
+    }
+
+    fn note(&self, read: io::Result<Values>) {
+        let (mut state, file) = (self.state.lock(), &self.wanted.file);
+        let values = match read {
+            Ok(values) => values,
+            Err(error) => {
+                let fault = Some(format!("cannot use the file {file}: {error}"));
+                if state.fault != fault {
+                    tracing::warn!(file, %error, "file of credentials is unusable");
+                }
+                state.fault = fault;
+                return;
+            }
+        };
+        let is_new = state.contents.first().is_none_or(|it| !same(it, &values));
+        if state.fault.take().is_some() || is_new {
+            tracing::info!(file, "file of credentials read");
+        }
+        if is_new {
+            let before = state.contents.iter().take(REPLACED).cloned();
+            state.contents = [values].into_iter().chain(before).collect();
+        }
+    }
+}
+
+impl FileState {
+    /// The error says why there are no values.
+    pub(super) fn usable(&self) -> Result<(), String> {
+        match self.contents.is_empty() {
+            true => Err(self.fault.clone().unwrap_or_default()),
+            false => Ok(()),
+        }
+    }
+}
+
+fn same(one: &Values, other: &Values) -> bool {
+    let mut pairs = one.values().zip(other.values());
+    pairs.all(|(one, other)| one.expose_secret() == other.expose_secret())
+}
+
+/// Opens a regular file that is below `dir` once all links are followed.
+fn open_below(dir: &Path, name: &str) -> io::Result<File> {
+    let dir = dir.canonicalize()?;
+    let path = dir.join(name).canonicalize()?;
+    if !path.starts_with(&dir) {
+        return Err(io::Error::other("it leads out of sandbox.credentials_dir"));
+    }
+    // Opening a named pipe would wait for its writer.
+    let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
+    let file = OpenOptions::new()
+        .read(true)
+        .custom_flags(flags)
+        .open(path)?;
+    match file.metadata()?.is_file() {
+        true => Ok(file),
+        false => Err(io::Error::other("it is not a regular file")),
+    }
+}

@@ -1,0 +1,65 @@
+//! The credentials that a call gets.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use portolan_credentials::{CredentialAsk, Credentials};
+
+use super::credential_file::{CredentialFile, CredentialFiles, FileState};
+use crate::Grants;
+
+/// The credentials of one binding. A call keeps those that it began with, so that it never signs with one key and
+/// sends the token of another.
+pub(super) struct CredentialSource {
+    asks: Vec<CredentialAsk>,
+    grants: Arc<Grants>,
+    file: Option<Arc<CredentialFile>>,
+    /// With the state of the file from which they were made.
+    latest: Mutex<(FileState, Arc<Credentials>)>,
+}
+
+impl CredentialSource {
+    pub(super) fn new(
+        asks: &[CredentialAsk],
+        grants: Arc<Grants>,
+        files: &CredentialFiles,
+    ) -> Self {
+        let stored = Credentials::new(asks.to_vec(), grants.credentials.clone());
+        let rotating = grants.access.rotating_credentials.as_ref();
+        Self {
+            asks: asks.to_vec(),
+            file: rotating.map(|it| files.get(it)),
+            grants,
+            latest: Mutex::new((FileState::default(), Arc::new(stored))),
+        }
+    }
+
+    /// Those for a call that begins now. The error says why their file has never been read.
+    pub(super) async fn current(&self) -> Result<Arc<Credentials>, String> {
+        let Some(file) = &self.file else {
+            return Ok(Arc::clone(&self.latest.lock().1));
+        };
+        let state = file.refresh().await;
+        state.usable()?;
+        let mut latest = self.latest.lock();
+        if !Arc::ptr_eq(&latest.0.contents, &state.contents) {
+            let credentials = Arc::new(self.with(&state));
+            *latest = (state, credentials);
+        }
+        Ok(Arc::clone(&latest.1))
+    }
+
+    /// Tokens that the service has handed out for earlier values are not carried over.
+    fn with(&self, state: &FileState) -> Credentials {
+        let mut given = self.grants.credentials.clone();
+        for (age, values) in state.contents.iter().enumerate() {
+            // No manifest can declare a name with a space, so replaced values are masked and cannot be used.
+            let key = |name: &String| match age {
+                0 => name.clone(),
+                _ => format!("{name} {age}"),
+            };
+            given.extend(values.iter().map(|(name, it)| (key(name), it.clone())));
+        }
+        Credentials::new(self.asks.clone(), given)
+    }
+}
