@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::{env, fs};
 
 use clap::Args;
-use portolan_commands::flags::{self, CredentialSources};
-use portolan_dns::{BindingName, DnsProvider, UnsealedBinding};
+use portolan_commands::flags::{self, AccessFlags, CredentialSources};
+use portolan_dns::{BindingName, DnsProvider, UnsealedAccess, UnsealedBinding};
 use portolan_sandbox::{Grants, Plugin, Sandbox, SandboxOptions, Tape};
 use portolan_steering::connect_to;
 use prometheus::Registry;
@@ -33,6 +33,8 @@ pub(crate) struct AccountFlags {
     private: bool,
     #[command(flatten)]
     credentials: CredentialSources,
+    #[command(flatten)]
+    access: AccessFlags,
 }
 
 /// Whether requests go to the service, and whether they are kept.
@@ -119,6 +121,13 @@ impl AccountFlags {
         recording.credentials = credentials.keys().cloned().collect();
         let grant = |url: &String| json!({"url": url, "private": self.private});
         recording.hosts.extend(self.hosts.iter().map(grant));
+        let mut fields = self.access.fields()?;
+        let mut secret = |field| Some(fields.remove(field)?.as_str()?.into());
+        let access = UnsealedAccess {
+            proxy_login: secret("proxy_login"),
+            client_key: secret("client_key"),
+            fields,
+        };
         Ok(UnsealedBinding {
             binding: BindingName::parse(BINDING).map_err(|it| AuthorError::Argument(it.0))?,
             plugin: plugin.manifest().name.clone(),
@@ -126,6 +135,7 @@ impl AccountFlags {
             credentials,
             hosts: recording.hosts.clone(),
             calls_per_second: None,
+            access,
         })
     }
 }

@@ -111,6 +111,21 @@ impl Connections {
         })
     }
 
+    /// The bindings whose files of rotating credentials this member cannot use, and why. It reads them all, so that a
+    /// member knows before it leads.
+    pub async fn credential_faults(&self) -> Result<Vec<(BindingName, String)>, SteeringError> {
+        let mut faults = Vec::new();
+        for (name, stored) in self.store.load_bindings(Consistency::Stale).await? {
+            let Binding { plugin, access, .. } = stored.document;
+            if let Some(rotating) = access.rotating_credentials {
+                let rotating = serde_json::json!(rotating);
+                let fault = self.providers.credentials_fault(&plugin, rotating).await;
+                faults.extend(fault.map(|fault| (name, fault)));
+            }
+        }
+        Ok(faults)
+    }
+
     /// The time between two calls for a binding.
     fn spacing(&self, binding: &Binding, provider: &dyn DnsProvider) -> Duration {
         let own = binding.calls_per_second.map(NonZeroU32::get);

@@ -42,6 +42,11 @@ impl Providers for PluginProviders {
         adopted.await.map_err(refused)
     }
 
+    async fn credentials_fault(&self, plugin: &str, rotating: Value) -> Option<String> {
+        let rotating = serde_json::from_value(rotating).ok()?;
+        self.0.get(plugin)?.credentials_fault(&rotating).await
+    }
+
     fn changes(&self) -> watch::Receiver<u64> {
         self.0.changes()
     }
@@ -62,6 +67,7 @@ pub fn connect_to(
         credentials,
         hosts,
         calls_per_second,
+        access,
     } = unsealed;
     let declared: Vec<&str> = plugin
         .manifest()
@@ -89,7 +95,13 @@ pub fn connect_to(
         credentials,
         settings,
         requests_per_second: calls_per_second,
+        access: serde_json::from_value(access.fields.into())
+            .map_err(|error| refuse(String::new(), error.to_string()))?,
+        proxy_login: access.proxy_login,
+        client_key: access.client_key,
     });
+    let reachable = plugin.check_access(&grants);
+    reachable.map_err(|error| refuse(error.at, error.reason))?;
     plugin.check(&grants).map_err(|error| match error {
         BindingError::Settings { path, reason } => {
             refuse(format!("settings{}", path.trim().replace('/', ".")), reason)

@@ -25,6 +25,19 @@ pub struct UnsealedBinding {
     pub hosts: Vec<serde_json::Value>,
     /// How many requests may be sent within a second; none leaves this to the plugin's own declaration.
     pub calls_per_second: Option<NonZeroU32>,
+    /// How it reaches its service.
+    pub access: UnsealedAccess,
+}
+
+/// How a binding reaches its service, with the secrets decrypted. By default: directly.
+#[derive(Debug, Clone, Default)]
+pub struct UnsealedAccess {
+    /// Those of its fields for that which are set, in the form that the plugin host parses: `proxy`, `ca` and so on.
+    pub fields: serde_json::Map<String, serde_json::Value>,
+    /// `USER:PASSWORD` for its proxy.
+    pub proxy_login: Option<SecretString>,
+    /// The private key of its client certificate, in PEM.
+    pub client_key: Option<SecretString>,
 }
 
 /// Why a binding cannot be connected.
@@ -69,6 +82,16 @@ pub trait Providers: Send + Sync {
     /// plugin than the one that the binding was checked with.
     async fn adopt(&self, _plugin: &str, _binding: &BindingName) -> Result<(), ConnectError> {
         Ok(())
+    }
+
+    /// Reads the file that a binding of this plugin has as its `rotating_credentials`, and returns what keeps this
+    /// member from using its present content.
+    async fn credentials_fault(
+        &self,
+        _plugin: &str,
+        _rotating: serde_json::Value,
+    ) -> Option<String> {
+        None
     }
 
     /// Ticks whenever a plugin is added, removed, changed or compiled.

@@ -1,11 +1,11 @@
-//! The credentials of a binding: sealed in the store, opened for a call.
+//! The secrets of a binding: sealed in the store, opened for a call.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_consensus::{ClusterKey, Space};
-use portolan_dns::{BindingName, UnsealedBinding};
+use portolan_dns::{BindingName, UnsealedAccess, UnsealedBinding};
 use portolan_keyring::{Sealed, Secrets};
 use secrecy::SecretString;
 use serde_json::{Value, json};
@@ -13,6 +13,27 @@ use serde_json::{Value, json};
 use super::documents::Binding;
 use super::{SteeringStore, keys};
 use crate::error::SteeringError;
+
+/// One of the secrets of a binding.
+#[derive(Clone, Copy)]
+pub enum BindingSecret<'a> {
+    /// The credential of this name.
+    Credential(&'a str),
+    /// The login of its proxy.
+    ProxyLogin,
+    /// The key of its client certificate.
+    ClientKey,
+}
+
+impl Display for BindingSecret<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Credential(name) => write!(f, "credential {name}"),
+            Self::ProxyLogin => f.write_str("proxy login"),
+            Self::ClientKey => f.write_str("client key"),
+        }
+    }
+}
 
 impl SteeringStore {
     /// The key that seals secrets.
@@ -35,10 +56,20 @@ impl SteeringStore {
         name: &BindingName,
         binding: &Binding,
     ) -> Result<UnsealedBinding, SteeringError> {
+        let opened = |secret, sealed: &String| open(&self.cluster_key()?, name, secret, sealed);
         let credentials = binding.credentials.iter().map(|(credential, sealed)| {
-            let opened = open(&self.cluster_key()?, name, credential, sealed)?;
-            Ok((credential.clone(), opened))
+            let secret = BindingSecret::Credential(credential);
+            Ok((credential.clone(), opened(secret, sealed)?))
         });
+        let optional = |secret, sealed: &Option<String>| {
+            sealed.as_ref().map(|it| opened(secret, it)).transpose()
+        };
+        let fields = json!(binding.access).as_object().cloned();
+        let access = UnsealedAccess {
+            fields: fields.unwrap_or_default(),
+            proxy_login: optional(BindingSecret::ProxyLogin, &binding.proxy_login)?,
+            client_key: optional(BindingSecret::ClientKey, &binding.client_key)?,
+        };
         Ok(UnsealedBinding {
             binding: name.clone(),
             plugin: binding.plugin.clone(),
@@ -46,6 +77,7 @@ impl SteeringStore {
             credentials: credentials.collect::<Result<_, SteeringError>>()?,
             hosts: binding.hosts.iter().map(|host| json!(host)).collect(),
             calls_per_second: binding.calls_per_second,
+            access,
         })
     }
 }
@@ -55,38 +87,56 @@ impl Sealed for Binding {
     const PREFIX: &'static str = keys::BINDINGS;
 
     fn visit(&mut self, binding: &str, secrets: &mut Secrets<'_>) {
-        for (credential, sealed) in &mut self.credentials {
-            let name = || format!("the credential {credential} of the provider {binding}");
-            secrets.visit(name, &context(binding, credential), sealed);
+        let credentials = self.credentials.iter_mut();
+        let credentials = credentials.map(|(name, it)| (BindingSecret::Credential(name), it));
+        let login = self
+            .proxy_login
+            .as_mut()
+            .map(|it| (BindingSecret::ProxyLogin, it));
+        let key = self
+            .client_key
+            .as_mut()
+            .map(|it| (BindingSecret::ClientKey, it));
+        for (secret, sealed) in credentials.chain(login).chain(key) {
+            let name = || format!("the {secret} of the provider {binding}");
+            secrets.visit(name, &context(binding, secret), sealed);
         }
     }
 }
 
-/// Binds a sealed value to one credential of one binding. Moved to another binding or name, it does not open.
-fn context(binding: impl Display, credential: &str) -> String {
-    format!("steering/provider/{binding}/credential/{credential}")
+/// Binds a sealed value to one secret of one binding. Moved to another binding or name, it does not open.
+fn context(binding: impl Display, secret: BindingSecret<'_>) -> String {
+    match secret {
+        BindingSecret::Credential(name) => format!("steering/provider/{binding}/credential/{name}"),
+        BindingSecret::ProxyLogin => format!("steering/provider/{binding}/proxy-login"),
+        BindingSecret::ClientKey => format!("steering/provider/{binding}/client-key"),
+    }
 }
 
-/// A credential as it is stored.
-pub fn seal(key: &ClusterKey, binding: &BindingName, credential: &str, secret: &str) -> String {
-    BASE64.encode(key.seal(&context(binding, credential), secret.as_bytes()))
+/// A secret as it is stored.
+pub fn seal(
+    key: &ClusterKey,
+    binding: &BindingName,
+    secret: BindingSecret<'_>,
+    value: &str,
+) -> String {
+    BASE64.encode(key.seal(&context(binding, secret), value.as_bytes()))
 }
 
 fn open(
     key: &ClusterKey,
     binding: &BindingName,
-    credential: &str,
+    secret: BindingSecret<'_>,
     sealed: &str,
 ) -> Result<SecretString, SteeringError> {
     let fail = || {
         SteeringError::Conflict(format!(
-            "the credential {credential} of the provider {binding} was not sealed with this group's \
-             key; give it again"
+            "the {secret} of the provider {binding} was not sealed with this group's key; give it again"
         ))
     };
     let sealed = BASE64.decode(sealed).map_err(|_| fail())?;
     let plain = key
-        .open(&context(binding, credential), &sealed)
+        .open(&context(binding, secret), &sealed)
         .map_err(|_| fail())?;
     let text = std::str::from_utf8(&plain).map_err(|_| fail())?;
     Ok(SecretString::from(text))

@@ -8,7 +8,7 @@ use portolan_dns::{
     ServiceName, ZoneName,
 };
 use portolan_keyring::SealedDocuments;
-use portolan_sandbox::HostGrant;
+use portolan_sandbox::{Access, HostGrant};
 use portolan_types::Document;
 use portolan_verify::VerifySettings;
 use serde::{Deserialize, Serialize};
@@ -41,6 +41,15 @@ pub struct Binding {
     pub verify: VerifySettings,
     /// Sealed with the cluster key, in base64, by name.
     pub credentials: BTreeMap<String, String>,
+    /// How it reaches its service. From feature level 2, like the next two.
+    #[serde(flatten)]
+    pub access: Access,
+    /// `USER:PASSWORD` for its proxy, sealed like a credential.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy_login: Option<String>,
+    /// The private key of its client certificate, sealed like a credential.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_key: Option<String>,
 }
 
 impl Binding {

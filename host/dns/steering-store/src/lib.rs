@@ -31,7 +31,7 @@ use portolan_lines::{Owners, Service, Site};
 use portolan_types::{Document, Revision};
 
 pub use self::copies::{ActiveCopy, CopyHolder, CopyIndex, MAX_COPIES, Serves, ZoneCopy};
-pub use self::credentials::seal;
+pub use self::credentials::{BindingSecret, seal};
 pub use self::detected::DetectedAddresses;
 pub use self::documents::{
     ApplyRequest, BindingIdentity, DesiredSets, OwnedSets, ServicesAt, ZoneRecords, ZoneServices,

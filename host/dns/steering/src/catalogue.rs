@@ -19,6 +19,7 @@ use portolan_steering_store::{SteeringError, SteeringStore};
 use portolan_types::Revision;
 
 pub use self::bindings::{AccountZones, BindingSpec, BindingView, Bindings};
+pub use self::bindings::{GRANT_FIELDS, changed_grant};
 pub use self::records::{
     EditCounts, EditOptions, EditSpec, Edited, EditsSpec, KeySpec, RecordSetPage, RecordSetView,
     RecordSpec, Records, RecordsSpec, RecordsView, RefusalView, SetAddress, SetFilter, SetPatch,
@@ -78,7 +79,7 @@ pub fn check_revision(
     }
 }
 
-/// Refuses a field of a site or service that members of the previous release cannot read.
+/// Refuses a field that members of the previous release cannot read.
 fn check_level(member: &Member, field: &str, is_set: bool) -> Result<(), SteeringError> {
     match is_set && !member.has_feature(Feature::AddressHealth) {
         true => Err(SteeringError::Unavailable(format!(

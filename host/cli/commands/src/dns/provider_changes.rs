@@ -6,6 +6,7 @@ use portolan_api_types::resource::Resource as _;
 use portolan_dns::{BindingName, ZoneName};
 use serde_json::{Value, json};
 
+use super::provider_access::rotating_credentials;
 use super::secrets::CredentialFlags;
 use crate::resource::{Fields, find, given};
 use crate::settings::{schema_of, typed_settings};
@@ -36,6 +37,10 @@ pub struct ProviderChanges {
     /// A name server to ask instead of those in the NS records; the flags replace the whole list, and '' empties it
     #[arg(long = "verify-server", value_name = "HOST[:PORT]")]
     verify_servers: Vec<String>,
+    /// A credential that each member reads anew from a JSON file below its sandbox.credentials_dir; the flags replace
+    /// the whole list, and '' empties it
+    #[arg(long = "rotating-credential", value_name = "NAME=FILE#FIELD")]
+    rotating: Vec<String>,
 }
 
 impl ProviderChanges {
@@ -83,6 +88,8 @@ impl ProviderChanges {
             verify.insert("servers".to_owned(), servers.collect());
         }
         set("verify", !verify.is_empty(), verify.into());
+        let rotating = rotating_credentials(&self.rotating)?;
+        set("rotating_credentials", !self.rotating.is_empty(), rotating);
         let credentials = credentials.read()?;
         set("credentials", !credentials.is_empty(), credentials.into());
         Ok(changes)
@@ -122,6 +129,7 @@ mod tests {
             calls_per_second: Some(50),
             verify: Some(false),
             verify_servers: vec![String::new()],
+            rotating: Vec::new(),
         };
         let hosts = json!(["a.example", {"url": "b.example", "private": true}]);
         let expected = json!({"plugin": "alidns", "zones": ["example.com"], "hosts": hosts,

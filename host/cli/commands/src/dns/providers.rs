@@ -9,6 +9,7 @@ use portolan_dns::{BindingName, ZoneName};
 use serde_json::{Value, json};
 
 use super::joined;
+use super::provider_access::AccessFlags;
 use super::provider_changes::{ProviderChanges, host};
 use super::secrets::CredentialFlags;
 use crate::resource::{self, SetArguments};
@@ -35,12 +36,14 @@ pub enum ProviderCommand {
         changes: Box<ProviderChanges>,
         #[command(flatten)]
         credentials: CredentialFlags,
+        #[command(flatten)]
+        access: Box<AccessFlags>,
         /// The whole account as JSON, from a file or, with -, from stdin; without "credentials" they stay the
         /// same
         #[arg(
             long,
             value_name = "FILE|-",
-            conflicts_with_all = ["ProviderChanges", "CredentialFlags"]
+            conflicts_with_all = ["ProviderChanges", "CredentialFlags", "AccessFlags"]
         )]
         file: Option<PathBuf>,
         /// Give up zones even if they still have records
@@ -108,13 +111,16 @@ impl Run for ProviderCommand {
                 name,
                 changes,
                 credentials,
+                access,
                 file,
                 force,
             } => {
                 let schema = changes.schema(session, &name).await?;
+                let mut changes = changes.fields(&schema, credentials)?;
+                changes.extend(access.fields()?);
                 let given = SetArguments {
                     file,
-                    changes: changes.fields(&schema, credentials)?,
+                    changes,
                     flags: "--plugin, --zone, --credential-file",
                 };
                 resource::set::<ProviderResource>(session, name.as_str(), given, Force { force })
@@ -236,12 +242,17 @@ fn providers_table(list: &ProviderList, width: Option<u16>) -> String {
     let rows = list.providers.iter().map(|provider| {
         let settings = provider.settings.iter();
         let settings = settings.map(|(name, value)| format!("{name}={}", json_text(value)));
+        let rotating = provider.access.rotating_credentials.iter();
+        let rotating = rotating.flat_map(|it| it.fields.keys());
         [
             ("NAME", provider.name.to_string()),
             ("PLUGIN", provider.plugin.clone()),
             ("ZONES", joined(&provider.zones)),
             ("HOSTS", hosts(provider)),
-            ("CREDENTIALS", joined(provider.credentials.keys())),
+            (
+                "CREDENTIALS",
+                joined(provider.credentials.keys().chain(rotating)),
+            ),
             ("SETTINGS", joined(settings)),
         ]
     });

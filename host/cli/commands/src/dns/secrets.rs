@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::env;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use clap::Args;
+use portolan_secret_file::read_secret;
 use portolan_text::SecretText;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::Value;
@@ -16,7 +17,7 @@ use crate::{ClientError, input, key_value};
 /// see.
 #[derive(Debug, Default, Args)]
 pub struct CredentialSources {
-    /// A credential and the file that holds it; may be given several times
+    /// A credential and the file that holds it, or with FILE#FIELD a field of a JSON file; may be given several times
     #[arg(long, value_name = "NAME=FILE", value_parser = key_value::label)]
     credential_file: Vec<(String, String)>,
     /// A credential and the environment variable that holds it; may be given several times
@@ -32,7 +33,7 @@ impl CredentialSources {
     pub fn read(self) -> Result<BTreeMap<String, SecretString>, ClientError> {
         let mut credentials = BTreeMap::new();
         for (name, file) in self.credential_file {
-            credentials.insert(name, from_file(&PathBuf::from(file))?);
+            credentials.insert(name, from_file(Path::new(&file))?);
         }
         for (name, variable) in self.credential_env {
             credentials.insert(name, from_variable(&variable)?);
@@ -65,10 +66,10 @@ impl CredentialFlags {
     }
 }
 
-/// A secret in a file, without the mark and the line ends that editors add.
+/// A secret in a file or in one of its fields, without the mark and the line ends that editors add.
 pub(crate) fn from_file(file: &Path) -> Result<SecretString, ClientError> {
     let what = format!("the secret in {}", file.display());
-    let secret = input::secret(&what, SecretText::read(file))?;
+    let secret = input::secret(&what, read_secret(file))?;
     match secret.expose_secret() {
         "" => Err(ClientError::Usage(format!("{} is empty", file.display()))),
         _ => Ok(secret),

@@ -1,5 +1,6 @@
 //! Bindings, as operators configure and see them.
 
+mod access;
 mod check;
 mod credentials;
 mod served;
@@ -15,7 +16,7 @@ use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Feature;
 use portolan_consensus::documents::{Stored, until_settled};
 use portolan_dns::{BindingName, DnsProvider, ProviderError, ZoneName};
-use portolan_sandbox::HostGrant;
+use portolan_sandbox::{Access, BindingLimits, HostGrant, Proxy, RotatingCredentials};
 use portolan_steering_store::{
     Binding, SteeringError, SteeringStore, binding_name, delete_if, keys, put_if, revision_of,
     zone_name,
@@ -27,8 +28,10 @@ use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use self::access::check_access;
+pub use self::access::{GRANT_FIELDS, changed_grant};
 pub use self::check::AccountZones;
-use self::credentials::{SET, seal_credentials};
+use self::credentials::{SET, seal_client_key, seal_credentials, seal_proxy_login};
 use self::served::{check_zones, claim_zone, release_zone};
 use super::{check_revision, input};
 
@@ -56,6 +59,29 @@ pub struct BindingSpec {
     /// How its zones are verified.
     #[serde(default)]
     verify: Option<VerifySettings>,
+    /// The proxy for all of its requests and DNS messages.
+    #[serde(default)]
+    proxy: Option<Proxy>,
+    /// `USER:PASSWORD` for the proxy. The word `set` keeps the stored one.
+    #[serde(default)]
+    #[schemars(with = "Option<String>")]
+    proxy_login: Option<SecretString>,
+    /// The only certificate authorities that it trusts for its hosts, in PEM.
+    #[serde(default)]
+    ca: Option<String>,
+    /// The certificate that it shows to its hosts, and those above it, in PEM.
+    #[serde(default)]
+    client_certificate: Option<String>,
+    /// The private key of that certificate, in PEM. The word `set` keeps the stored one.
+    #[serde(default)]
+    #[schemars(with = "Option<String>")]
+    client_key: Option<SecretString>,
+    /// Its own limits for each call.
+    #[serde(default)]
+    limits: Option<BindingLimits>,
+    /// The credentials that each member reads from a file of its own.
+    #[serde(default)]
+    rotating_credentials: Option<RotatingCredentials>,
 }
 
 /// A binding, as answers show it: without its secrets.
@@ -79,6 +105,15 @@ pub struct BindingView {
     /// How its zones are verified, if anything is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verify: Option<VerifySettings>,
+    /// How it reaches its service.
+    #[serde(flatten)]
+    pub access: Access,
+    /// The word `set`, if it has a login for its proxy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy_login: Option<String>,
+    /// The word `set`, if it has the key of a client certificate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_key: Option<String>,
     /// The document's revision, for `ETag` and `If-Match`.
     #[serde(skip)]
     pub revision: Revision,
@@ -97,6 +132,9 @@ impl BindingView {
             zones: binding.zones,
             calls_per_second: binding.calls_per_second,
             verify: Some(binding.verify).filter(|it| !it.is_default()),
+            access: binding.access,
+            proxy_login: binding.proxy_login.map(|_| SET.to_owned()),
+            client_key: binding.client_key.map(|_| SET.to_owned()),
             revision: stored.modified,
         }
     }
@@ -174,7 +212,7 @@ impl Bindings {
             let current = self.load_expected(&name, revision).await?;
             let stored = current.clone().ok_or_else(|| no_binding(&name))?;
             let view = BindingView::new(name.clone(), stored);
-            let document = input::patched(&view, &patch)?;
+            let document = view.patched(&patch)?;
             self.replace(&name, current, input::parse(document)?, force)
                 .await
         })
@@ -251,6 +289,15 @@ impl Bindings {
         let before = current.map(|stored| stored.document);
         let binding = Binding {
             credentials: seal_credentials(&self.store, name, before.as_ref(), &spec)?,
+            proxy_login: seal_proxy_login(&self.store, name, before.as_ref(), &spec)?,
+            client_key: seal_client_key(&self.store, name, before.as_ref(), &spec)?,
+            access: Access {
+                proxy: spec.proxy,
+                ca: spec.ca,
+                client_certificate: spec.client_certificate,
+                limits: spec.limits.unwrap_or_default(),
+                rotating_credentials: spec.rotating_credentials,
+            },
             plugin: spec.plugin,
             settings: spec.settings,
             hosts: spec.hosts,
@@ -266,6 +313,7 @@ impl Bindings {
             return Err(SteeringError::invalid("verify", message));
         }
         let is_local = !self.validate(name, &binding).await?.is_remote();
+        check_access(&self.store.member, &binding, is_local)?;
 
         let key = keys::binding(name);
         let mut txn = put_if(key, guard, &binding);

@@ -1,10 +1,10 @@
-//! The credentials in a request for a binding.
+//! The secrets in a request for a binding.
 
 use std::collections::BTreeMap;
 
 use portolan_dns::BindingName;
-use portolan_steering_store::{Binding, SteeringError, SteeringStore, seal};
-use secrecy::ExposeSecret as _;
+use portolan_steering_store::{Binding, BindingSecret, SteeringError, SteeringStore, seal};
+use secrecy::{ExposeSecret as _, SecretString};
 
 use super::BindingSpec;
 
@@ -54,9 +54,55 @@ pub(super) fn seal_credentials(
                             SteeringError::invalid(at, sentence)
                         })?,
                     "" => return Err(SteeringError::invalid(at, "is empty")),
-                    secret => seal(&store.cluster_key()?, name, credential, secret),
+                    value => {
+                        let secret = BindingSecret::Credential(credential);
+                        seal(&store.cluster_key()?, name, secret, value)
+                    }
                 };
                 Ok((credential.clone(), sealed))
             })
             .collect()
+}
+
+/// The login for the proxy, as it is stored.
+pub(super) fn seal_proxy_login(
+    store: &SteeringStore,
+    name: &BindingName,
+    before: Option<&Binding>,
+    spec: &BindingSpec,
+) -> Result<Option<String>, SteeringError> {
+    let stored = before.and_then(|it| it.proxy_login.as_ref());
+    let secret = (BindingSecret::ProxyLogin, "proxy_login");
+    seal_or_keep(store, name, secret, spec.proxy_login.as_ref(), stored)
+}
+
+/// The key of the client certificate, as it is stored. Like a credential, it does not pass to another plugin.
+pub(super) fn seal_client_key(
+    store: &SteeringStore,
+    name: &BindingName,
+    before: Option<&Binding>,
+    spec: &BindingSpec,
+) -> Result<Option<String>, SteeringError> {
+    let same_plugin = before.filter(|before| before.plugin == spec.plugin);
+    let stored = same_plugin.and_then(|it| it.client_key.as_ref());
+    let secret = (BindingSecret::ClientKey, "client_key");
+    seal_or_keep(store, name, secret, spec.client_key.as_ref(), stored)
+}
+
+fn seal_or_keep(
+    store: &SteeringStore,
+    name: &BindingName,
+    (secret, at): (BindingSecret<'_>, &str),
+    given: Option<&SecretString>,
+    stored: Option<&String>,
+) -> Result<Option<String>, SteeringError> {
+    match given.map(|it| it.expose_secret()) {
+        None => Ok(None),
+        Some(SET) if stored.is_some() => Ok(stored.cloned()),
+        Some(SET) => Err(SteeringError::invalid(
+            at,
+            "there is no stored value to keep; give one",
+        )),
+        Some(value) => Ok(Some(seal(&store.cluster_key()?, name, secret, value))),
+    }
 }

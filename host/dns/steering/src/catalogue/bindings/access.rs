@@ -1,0 +1,100 @@
+//! How a binding reaches its service: who may change that, and when.
+
+use portolan_consensus::Member;
+use portolan_sandbox::Access;
+use portolan_steering_store::{Binding, SteeringError};
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+
+use super::BindingView;
+use crate::catalogue::{check_level, input};
+
+/// The fields that are grants, like `hosts`. They say who sees the credentials on their way, which file of the members
+/// is read, and how much of the members a plugin gets.
+pub const GRANT_FIELDS: [&str; 4] = ["proxy", "ca", "rotating_credentials", "limits"];
+
+/// The first field whose change needs the right to grant, apart from `hosts`. Both bindings are whole documents;
+/// `before` is null for a new one. Removing counts too: without its proxy or its authority, a binding reaches or
+/// trusts more.
+pub fn changed_grant(before: &Value, after: &Value) -> Option<&'static str> {
+    let normal = |document: &Value| match Access::deserialize(document) {
+        Ok(access) => json!(access),
+        Err(_) => document.clone(),
+    };
+    let (old, new) = (normal(before), normal(after));
+    let changed = GRANT_FIELDS.into_iter().find(|it| old[it] != new[it]);
+    // Another plugin does not get stored credentials either.
+    let inherits = !new["rotating_credentials"].is_null() && before["plugin"] != after["plugin"];
+    changed.or(inherits.then_some("plugin"))
+}
+
+impl BindingView {
+    /// The document that a merge patch makes of it.
+    pub fn patched(&self, patch: &Value) -> Result<Value, SteeringError> {
+        input::patched(self, patch)
+    }
+}
+
+/// Refuses these fields while older members cannot read them, and for the embedded DNS server.
+pub(super) fn check_access(
+    member: &Member,
+    binding: &Binding,
+    is_local: bool,
+) -> Result<(), SteeringError> {
+    let access = json!(binding.access);
+    let fields = access.as_object().into_iter().flat_map(|it| it.keys());
+    let login = binding.proxy_login.as_ref().map(|_| "proxy_login");
+    let key = binding.client_key.as_ref().map(|_| "client_key");
+    match fields.map(String::as_str).chain(login).chain(key).next() {
+        Some(field) if is_local => Err(SteeringError::invalid(
+            field,
+            "the provider local sends no requests; leave it out",
+        )),
+        Some(field) => check_level(member, field, true),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn whatever_could_redirect_credentials_is_a_grant() {
+        let before = json!({
+            "plugin": "route53",
+            "proxy": {"url": "http://proxy.example:3128"},
+            "rotating_credentials": {"file": "aws.json", "fields": {"key": "Key"}},
+        });
+        for (patch, expected) in [
+            (
+                json!({"zones": ["example.com"], "proxy_login": "a:b"}),
+                None,
+            ),
+            (json!({"client_certificate": "new", "limits": {}}), None),
+            (
+                json!({"proxy": {"url": "HTTP://proxy.example:3128/", "private": false}}),
+                None,
+            ),
+            (
+                json!({"proxy": {"url": "http://evil.example:3128"}}),
+                Some("proxy"),
+            ),
+            (json!({"proxy": {"resolves": true}}), Some("proxy")),
+            (json!({"proxy": {"url": 7}}), Some("proxy")),
+            (json!({"proxy": null}), Some("proxy")),
+            (json!({"ca": "mine"}), Some("ca")),
+            (json!({"limits": {"requests": 9000}}), Some("limits")),
+            (
+                json!({"rotating_credentials": {"file": "other.json"}}),
+                Some("rotating_credentials"),
+            ),
+            (json!({"plugin": "alidns"}), Some("plugin")),
+        ] {
+            let after = input::patched(&before, &patch).unwrap();
+            assert_eq!(changed_grant(&before, &after), expected, "{patch}");
+        }
+        assert_eq!(changed_grant(&Value::Null, &before), Some("proxy"));
+        assert_eq!(changed_grant(&Value::Null, &json!({"plugin": "a"})), None);
+    }
+}

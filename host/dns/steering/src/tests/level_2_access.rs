@@ -1,0 +1,11 @@
+//! The fields for how a binding reaches its service, which feature level 2 brings. Every later release must read them
+//! without a loss.
+
+use portolan_steering_store::Binding;
+
+use super::level_2::assert_kept_in;
+
+#[test]
+fn every_field_is_read_and_written_again() {
+    assert_kept_in::<Binding>(include_str!("level_2_access.json"), "provider/aws");
+}

@@ -1,0 +1,33 @@
+//! The files with the rotating credentials of providers.
+
+use std::convert::Infallible;
+
+use portolan_steering::Steering;
+use portolan_types::{MemberId, Trouble, TroubleKind};
+
+use crate::conditions::{ConditionSource, Conditions};
+
+/// Those on this member.
+pub(crate) struct CredentialFiles<'a>(pub(crate) &'a Steering);
+
+impl ConditionSource for CredentialFiles<'_> {
+    const SUBJECT: &'static str = "files of credentials";
+    type View = ();
+    type Error = Infallible;
+
+    async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
+        // A member that cannot read its store is in trouble for that already.
+        let faults = self.0.connections.credential_faults().await;
+        let troubles = faults.into_iter().flatten().map(|(binding, fault)| {
+            let text = format!(
+                "the provider {binding} gets no new credentials on member {member}: {fault}"
+            );
+            Trouble::new(
+                TroubleKind::CredentialsFile,
+                format!("{binding}/{member}"),
+                text,
+            )
+        });
+        Ok(((), troubles.collect()))
+    }
+}
