@@ -83,10 +83,12 @@ def vectors(server):
         utils.Utils.get_nonce = staticmethod(lambda nonce=nonce: nonce)
         access_key_id = "LTAI" + characters(rng, PLAIN, 20)
         secret = characters(rng, PLAIN, 30)
+        token = rng.choice([None, characters(rng, PLAIN + "+/=", 600)])
         client = Client(
             Config(
                 access_key_id=access_key_id,
                 access_key_secret=secret,
+                security_token=token,
                 endpoint=endpoint,
                 protocol="HTTP",
             )
@@ -97,6 +99,7 @@ def vectors(server):
         getattr(client, method)(getattr(models, f"{action}Request")(**parameters))
 
         assert server.received[0].headers["x-acs-action"] == action
+        assert server.received[0].headers["x-acs-security-token"] == token
         yield received(
             server, canonical_request=hashed[-1].decode(), key_id=access_key_id, secret=secret
         )

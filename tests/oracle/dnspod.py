@@ -94,8 +94,9 @@ def vectors(server):
         seconds = rng.randint(1_300_000_000, 4_000_000_000)
         secret_id = "AKID" + characters(rng, PLAIN, 32)
         secret_key = characters(rng, PLAIN, 32)
+        token = rng.choice([None, characters(rng, PLAIN + "+/=", 600)])
         client = dnspod_client.DnspodClient(
-            credential.Credential(secret_id, secret_key), "", profile
+            credential.Credential(secret_id, secret_key, token), "", profile
         )
         action, parameters = request(rng)
         call = getattr(models, f"{action}Request")()
@@ -115,6 +116,8 @@ def vectors(server):
         headers = server.received[0].headers
         assert headers["x-tc-action"] == action
         assert headers["x-tc-timestamp"] == str(seconds)
+        # The test finds that the signature does not cover it.
+        assert headers["x-tc-token"] == token
         yield received(
             server,
             canonical_request=digests.hashed[-1].decode(),

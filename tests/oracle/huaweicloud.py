@@ -119,9 +119,11 @@ def vectors(server):
         access_key = characters(rng, CAPITALS, 20)
         secret = characters(rng, PLAIN, 40)
         project = characters(rng, HEXADECIMAL, 32)
+        token = rng.choice([None, characters(rng, PLAIN + "+/=", 600)])
+        credentials = BasicCredentials(access_key, secret, project).with_security_token(token)
         client = (
             v2.DnsClient.new_builder()
-            .with_credentials(BasicCredentials(access_key, secret, project))
+            .with_credentials(credentials)
             .with_endpoint(f"http://127.0.0.1:{server.server_port}")
             .build()
         )

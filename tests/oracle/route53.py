@@ -89,6 +89,7 @@ def vectors():
         moment = datetime.datetime.fromtimestamp(seconds, datetime.UTC).replace(tzinfo=None)
         access_key_id = "AKIA" + characters(rng, CAPITALS, 16)
         secret = characters(rng, PLAIN + "+/", 40)
+        token = rng.choice([None, characters(rng, PLAIN + "+/=", 600)])
         region = rng.choice(REGIONS)
         client = session.create_client(
             "route53",
@@ -96,6 +97,7 @@ def vectors():
             endpoint_url="http://127.0.0.1:9",
             aws_access_key_id=access_key_id,
             aws_secret_access_key=secret,
+            aws_session_token=token,
             config=Config(signature_version="v4"),
         )
         sent = []

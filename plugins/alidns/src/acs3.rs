@@ -4,7 +4,10 @@
 //! secret: `hex(HMAC-SHA256(secret, "ACS3-HMAC-SHA256\n" + hex(SHA256(canonical request))))`. Only the
 //! daemon knows the secret, so this module produces the string to sign, and takes the signature back.
 
-use portolan_plugin::signing::{self, hex, in_order, sha256_hex};
+use portolan_plugin::{
+    CredentialError, Host,
+    signing::{self, hex, in_order, sha256_hex, sha256_hex_with},
+};
 
 /// The signature's name.
 pub const ALGORITHM: &str = "ACS3-HMAC-SHA256";
@@ -62,11 +65,12 @@ impl<'a> Unsigned<'a> {
     }
 
     /// What is signed with the AccessKey secret.
-    pub fn string_to_sign(&self) -> String {
-        format!(
-            "{ALGORITHM}\n{}",
-            sha256_hex(self.canonical_request().as_bytes())
-        )
+    ///
+    /// # Errors
+    /// If a header is `{{session-token}}`, and the daemon does not hash that.
+    pub fn string_to_sign(&self, host: &dyn Host) -> Result<String, CredentialError> {
+        let hash = sha256_hex_with(host, &self.canonical_request(), "session-token")?;
+        Ok(format!("{ALGORITHM}\n{hash}"))
     }
 
     /// The `Authorization` header for a signature.
@@ -86,7 +90,7 @@ pub fn empty_body() -> String {
 
 #[cfg(test)]
 mod tests {
-    use portolan_plugin::{HmacChain, Host, signing::Moment, testing::TestHost};
+    use portolan_plugin::{HmacChain, signing::Moment, testing::TestHost};
 
     use super::*;
 
@@ -120,7 +124,7 @@ mod tests {
         );
 
         let host = TestHost::on_loopback().credential("secret", "YourAccessKeySecret");
-        let to_sign = vec![request.string_to_sign().into_bytes()];
+        let to_sign = vec![request.string_to_sign(&host).unwrap().into_bytes()];
         let signature = host.hmac(&HmacChain::sha256("secret", to_sign));
         assert_eq!(
             request.authorization("YourAccessKeyId", &signature.unwrap()),

@@ -102,7 +102,7 @@ impl Client {
         let unique = format!("{} {} {action}", now.seconds, now.nanoseconds);
         let mut nonce = sha256_hex(unique.as_bytes());
         nonce.truncate(32);
-        let headers = vec![
+        let mut headers = vec![
             ("accept", "application/json".to_owned()),
             ("host", self.endpoint.authority.clone()),
             ("x-acs-action", action.to_owned()),
@@ -111,8 +111,11 @@ impl Client {
             ("x-acs-signature-nonce", nonce),
             ("x-acs-version", VERSION.to_owned()),
         ];
+        if host.holds("session-token") {
+            headers.push(("x-acs-security-token", "{{session-token}}".to_owned()));
+        }
         let unsigned = Unsigned::new("POST", parameters, headers);
-        let to_sign = vec![unsigned.string_to_sign().into_bytes()];
+        let to_sign = vec![unsigned.string_to_sign(host)?.into_bytes()];
         let signature = host.hmac(&HmacChain::sha256("access-key-secret", to_sign))?;
         let url = format!("{}/?{}", self.endpoint.origin, unsigned.query());
         let authorization = unsigned.authorization("{{access-key-id}}", &signature);
@@ -150,9 +153,8 @@ fn failure(response: &Response, effect: Effect, what: &str) -> Failure {
         code if code.starts_with("InvalidDomainName") => Error::NotFound(text),
         code if code.starts_with("QuotaExceeded") => Error::Quota(text),
         code if code.starts_with("Throttling") => response.throttled(text),
-        "SignatureDoesNotMatch" | "IncompleteSignature" | "InvalidSecurityToken.Expired" => {
-            Error::Auth(text)
-        }
+        "SignatureDoesNotMatch" | "IncompleteSignature" => Error::Auth(text),
+        code if code.contains("SecurityToken") => Error::Auth(text),
         code if code.starts_with("InvalidAccessKeyId") || code.starts_with("Forbidden") => {
             Error::Auth(text)
         }
@@ -193,6 +195,8 @@ mod tests {
             "InvalidAccessKeyId.Inactive",
             "SignatureDoesNotMatch",
             "Forbidden.RAM",
+            "InvalidSecurityToken.Expired",
+            "MissingSecurityToken",
             "InvalidTimeStamp.Expired",
         ] {
             assert!(

@@ -140,7 +140,12 @@ impl Client {
         let signature = host.hmac(&unsigned.chain("secret-key"))?;
         let authorization = unsigned.authorization("{{secret-id}}", &signature);
         let url = format!("{}/", self.endpoint.origin);
-        Ok(Request::new(Method::Post, url)
+        let mut request = Request::new(Method::Post, url);
+        if host.holds("session-token") {
+            // The signature does not cover it.
+            request = request.header("x-tc-token", "{{session-token}}");
+        }
+        Ok(request
             .header("authorization", authorization)
             .header("x-tc-action", action)
             .header("x-tc-timestamp", unsigned.seconds.to_string())

@@ -165,6 +165,9 @@ impl Client {
         if let Some(project_id) = &self.project_id {
             headers.push(("x-project-id", project_id.clone()));
         }
+        if host.holds("session-token") {
+            headers.push(("x-security-token", "{{session-token}}".to_owned()));
+        }
         let body = call.body.as_ref();
         let octets = body.and_then(|body| serde_json::to_vec(body).ok());
         let octets = octets.unwrap_or_default();
@@ -172,7 +175,7 @@ impl Client {
             headers.push(("content-type", "application/json".to_owned()));
         }
         let unsigned = Unsigned::new(method, call.path, call.query, headers, &octets);
-        let to_sign = vec![unsigned.string_to_sign().into_bytes()];
+        let to_sign = vec![unsigned.string_to_sign(host)?.into_bytes()];
         let signature = host.hmac(&HmacChain::sha256("secret-key", to_sign))?;
         let url = format!("{}{}", self.endpoint.origin, unsigned.target());
         let authorization = unsigned.authorization("{{access-key}}", &signature);
@@ -322,5 +325,28 @@ mod tests {
             "Access=my-key, SignedHeaders=content-type;host;x-project-id;x-sdk-date, Signature="
         ));
         assert!(!format!("{requests:?}").contains("my-secret"));
+    }
+
+    #[test]
+    fn a_session_token_is_sent_and_signed() {
+        let manifest = include_str!("manifest.json");
+        let host = TestHost::answering(200, &[], "{}")
+            .manifest(manifest)
+            .unwrap();
+        let host = host
+            .credential("access-key", "of-a-test")
+            .credential("secret-key", "of-a-test")
+            .credential("session-token", "my+token");
+        let call = Call {
+            method: Method::Get,
+            path: &["v2", "zones"],
+            query: Vec::new(),
+            body: None,
+            what: "trying",
+        };
+        client(None).call(&host, call).unwrap();
+        let headers = host.requests().remove(0).headers;
+        assert!(headers.contains(&("x-security-token".to_owned(), "my+token".to_owned())));
+        assert!(headers.iter().any(|(name, value)| name == "authorization" && value.contains(";x-security-token")));
     }
 }

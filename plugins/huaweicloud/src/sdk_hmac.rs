@@ -6,8 +6,9 @@
 //! the signature back.
 
 use portolan_plugin::{
+    CredentialError, Host,
     http::encode,
-    signing::{self, hex, in_order, sha256_hex},
+    signing::{self, hex, in_order, sha256_hex, sha256_hex_with},
 };
 
 /// The signature's name.
@@ -79,13 +80,14 @@ impl<'a> Unsigned<'a> {
     }
 
     /// What is signed with the secret access key.
-    pub fn string_to_sign(&self) -> String {
+    ///
+    /// # Errors
+    /// If a header is `{{session-token}}`, and the daemon does not hash that.
+    pub fn string_to_sign(&self, host: &dyn Host) -> Result<String, CredentialError> {
         let date = self.headers.iter().find(|(name, _)| *name == DATE);
-        format!(
-            "{ALGORITHM}\n{}\n{}",
-            date.map_or("", |(_, date)| date),
-            sha256_hex(self.canonical_request().as_bytes())
-        )
+        let date = date.map_or("", |(_, date)| date);
+        let hash = sha256_hex_with(host, &self.canonical_request(), "session-token")?;
+        Ok(format!("{ALGORITHM}\n{date}\n{hash}"))
     }
 
     /// The `Authorization` header for a signature.
@@ -107,7 +109,7 @@ impl<'a> Unsigned<'a> {
 
 #[cfg(test)]
 mod tests {
-    use portolan_plugin::{HmacChain, Host, signing::Moment, testing::TestHost};
+    use portolan_plugin::{HmacChain, signing::Moment, testing::TestHost};
 
     use super::*;
 
@@ -135,7 +137,7 @@ mod tests {
 
         let secret = "MFyfvK41ba2giqM7Uio6PznpdUKGpownRZlmVmHc";
         let host = TestHost::on_loopback().credential("secret", secret);
-        let to_sign = vec![request.string_to_sign().into_bytes()];
+        let to_sign = vec![request.string_to_sign(&host).unwrap().into_bytes()];
         let signature = host.hmac(&HmacChain::sha256("secret", to_sign));
         assert_eq!(
             request.authorization("QTWAOYTTINDUT2QVKYUC", &signature.unwrap()),

@@ -4,6 +4,9 @@
 use portolan_huaweicloud::sdk_hmac::Unsigned;
 use portolan_vendors::oracle::{self, Vector};
 
+const MANIFEST: &str = include_str!("../src/manifest.json");
+const TOKEN: &str = "x-security-token";
+
 #[test]
 fn generated_requests_are_signed_as_the_official_sdk_signs_them() {
     let vectors = oracle::vectors("huaweicloud");
@@ -11,6 +14,7 @@ fn generated_requests_are_signed_as_the_official_sdk_signs_them() {
     let values = vectors.iter().flat_map(Vector::values);
     oracle::assert_odd(parts.iter().map(String::as_str).chain(values));
     assert!(vectors.iter().any(|vector| !vector.body.is_empty()));
+    assert!(vectors.iter().any(|it| it.headers.contains_key(TOKEN)));
     for vector in vectors {
         let path = vector.path_parts();
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
@@ -19,7 +23,9 @@ fn generated_requests_are_signed_as_the_official_sdk_signs_them() {
         let unsigned = Unsigned::new(&vector.method, &path, query, headers, body);
         assert_eq!(unsigned.canonical_request(), vector.canonical_request);
 
-        let to_sign = unsigned.string_to_sign().into_bytes();
+        let (headers, host) = vector.with_session_token(TOKEN, MANIFEST);
+        let unsigned = Unsigned::new(&vector.method, &path, vector.query(), headers, body);
+        let to_sign = unsigned.string_to_sign(&host).unwrap().into_bytes();
         let signature = vector.hmac_sha256("", vec![to_sign]);
         let authorization = unsigned.authorization(&vector.key_id, &signature);
         assert_eq!(authorization, vector.authorization);

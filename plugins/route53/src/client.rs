@@ -114,6 +114,9 @@ impl Client {
         if body.is_some() {
             headers.push(("content-type", "application/xml".to_owned()));
         }
+        if host.holds("session-token") {
+            headers.push(("x-amz-security-token", "{{session-token}}".to_owned()));
+        }
         let sent = headers.clone();
         let name = match method {
             Method::Post => "POST",
@@ -126,7 +129,7 @@ impl Client {
             region: &self.region,
             service: SERVICE,
         };
-        let steps = scope.steps(unsigned.string_to_sign(&scope));
+        let steps = scope.steps(unsigned.string_to_sign(host, &scope)?);
         let signature =
             host.hmac(&HmacChain::sha256("secret-access-key", steps).prefixed(PREFIX))?;
         let mut url = format!("{}{path}", self.endpoint.origin);
@@ -220,6 +223,7 @@ impl<'a> Refusal<'a> {
             | "UnrecognizedClientException"
             | "MissingAuthenticationToken"
             | "ExpiredToken"
+            | "ExpiredTokenException"
             | "RequestExpired"
             | "OptInRequired" => Error::Auth(text),
             code if code.starts_with("AccessDenied") || code.starts_with("NotAuthorized") => {
@@ -375,5 +379,23 @@ mod tests {
              SignedHeaders=content-type;host;x-amz-date, "
         ));
         assert!(!format!("{requests:?}").contains("my-secret"));
+    }
+
+    #[test]
+    fn a_session_token_is_sent_and_signed() {
+        let manifest = include_str!("manifest.json");
+        let host = TestHost::answering(200, &[], "<AnyResponse/>")
+            .manifest(manifest)
+            .unwrap();
+        let host = host
+            .credential("access-key-id", "of-a-test")
+            .credential("secret-access-key", "of-a-test")
+            .credential("session-token", "my+token");
+        client().get(&host, "x", &[], "Any", "trying").unwrap();
+        let headers = host.requests().remove(0).headers;
+        assert!(headers.contains(&("x-amz-security-token".to_owned(), "my+token".to_owned())));
+        assert!(headers.iter().any(
+            |(name, value)| name == "authorization" && value.contains(";x-amz-security-token")
+        ));
     }
 }

@@ -5,8 +5,9 @@
 //! secret, so this module produces the steps, and takes the signature back.
 
 use portolan_plugin::{
+    CredentialError, Host,
     http::encode,
-    signing::{self, Moment, hex, in_order, sha256_hex},
+    signing::{self, Moment, hex, in_order, sha256_hex, sha256_hex_with},
 };
 
 /// The signature's name.
@@ -105,13 +106,17 @@ impl<'a> Unsigned<'a> {
     }
 
     /// The string to sign.
-    pub fn string_to_sign(&self, scope: &Scope) -> String {
-        format!(
-            "{ALGORITHM}\n{}\n{}\n{}",
-            scope.moment.basic(),
-            scope.text(),
-            sha256_hex(self.canonical_request().as_bytes())
-        )
+    ///
+    /// # Errors
+    /// If a header is `{{session-token}}`, and the daemon does not hash that.
+    pub fn string_to_sign(
+        &self,
+        host: &dyn Host,
+        scope: &Scope,
+    ) -> Result<String, CredentialError> {
+        let hash = sha256_hex_with(host, &self.canonical_request(), "session-token")?;
+        let (moment, scope) = (scope.moment.basic(), scope.text());
+        Ok(format!("{ALGORITHM}\n{moment}\n{scope}\n{hash}"))
     }
 
     /// The `Authorization` header for a signature.
@@ -127,7 +132,7 @@ impl<'a> Unsigned<'a> {
 
 #[cfg(test)]
 mod tests {
-    use portolan_plugin::{HmacChain, Host, testing::TestHost};
+    use portolan_plugin::{HmacChain, testing::TestHost};
 
     use super::*;
 
@@ -145,7 +150,7 @@ mod tests {
         };
         let host = TestHost::on_loopback()
             .credential("secret", "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY");
-        let steps = scope.steps(request.string_to_sign(&scope));
+        let steps = scope.steps(request.string_to_sign(&host, &scope).unwrap());
         let signature = host.hmac(&HmacChain::sha256("secret", steps).prefixed(PREFIX));
         request.authorization("AKIDEXAMPLE", &scope, &signature.unwrap())
     }

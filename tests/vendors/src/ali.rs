@@ -118,6 +118,7 @@ impl AliStub {
         let state = State {
             access_key_id: access_key_id.to_owned(),
             secret: secret.to_owned(),
+            security_token: String::new(),
             zones: zones.iter().map(|zone| (*zone).to_owned()).collect(),
             records: Vec::new(),
             next_id: 9_999_985,
@@ -158,6 +159,14 @@ impl Ali {
     /// From now on it keeps names and values as they are sent, as the API's documentation suggests.
     pub fn keep_verbatim(&self) {
         self.state().is_verbatim = true;
+    }
+
+    /// From now on it accepts these temporary credentials, and no others.
+    pub fn accept_only(&self, access_key_id: &str, secret: &str, security_token: &str) {
+        let mut state = self.state();
+        access_key_id.clone_into(&mut state.access_key_id);
+        secret.clone_into(&mut state.secret);
+        security_token.clone_into(&mut state.security_token);
     }
 
     /// Adds a record, without the API, and returns its id. The domain is the first zone where

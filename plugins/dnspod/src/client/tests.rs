@@ -134,3 +134,18 @@ fn the_request_carries_what_was_signed_and_no_secret() {
     assert_eq!(request.body, b"{}");
     assert!(!format!("{request:?}").contains("my-key"));
 }
+
+#[test]
+fn a_session_token_is_sent() {
+    let manifest = include_str!("../manifest.json");
+    let host = TestHost::answering(200, &[], r#"{"Response": {}}"#)
+        .manifest(manifest)
+        .unwrap();
+    let host = host
+        .credential("secret-id", "of-a-test")
+        .credential("secret-key", "of-a-test")
+        .credential("session-token", "my+token");
+    call(&host, Effect::Read).unwrap();
+    let headers = host.requests().remove(0).headers;
+    assert!(headers.contains(&("x-tc-token".to_owned(), "my+token".to_owned())));
+}

@@ -8,6 +8,7 @@ use crate::{
 };
 
 const SCHEME: &str = "ACS3-HMAC-SHA256";
+const TOKEN: &str = "x-acs-security-token";
 
 impl State {
     /// Checks the signature over what arrived.
@@ -55,6 +56,17 @@ impl State {
                 "Not all headers that must be signed are.",
             );
         };
+
+        // The vendor's SDK sends and signs this header (`tests/oracle/alidns.py`). The refusal is a guess.
+        let token = header(TOKEN);
+        if token != self.security_token
+            || !token.is_empty() && !field("SignedHeaders").contains(TOKEN)
+        {
+            return refuse(
+                "InvalidSecurityToken.MismatchWithAccessKey",
+                "Specified SecurityToken mismatch with the AccessKey.",
+            );
+        }
 
         let pairs = pairs(&call.query).into_iter();
         let query =

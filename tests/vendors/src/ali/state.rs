@@ -15,6 +15,8 @@ const MAX_RECORDS: usize = 90;
 pub(super) struct State {
     pub(super) access_key_id: String,
     pub(super) secret: String,
+    /// Empty unless the key is a temporary one.
+    pub(super) security_token: String,
     pub(super) zones: Vec<String>,
     pub(super) records: Vec<AliRecord>,
     pub(super) next_id: u64,
