@@ -34,7 +34,7 @@ pub(crate) struct AccountFlags {
     #[command(flatten)]
     credentials: CredentialSources,
     #[command(flatten)]
-    access: AccessFlags,
+    access: Box<AccessFlags>,
 }
 
 /// Whether requests go to the service, and whether they are kept.
