@@ -41,7 +41,10 @@ pub(super) async fn open(
     let _driving = AbortOnDropHandle::new(tokio::spawn(connection.with_upgrades()));
     let response = sender.send_request(request).await.map_err(garbled)?;
     match response.status() {
-        StatusCode::PROXY_AUTHENTICATION_REQUIRED => return Err(Refusal::of_login(login)),
+        // Tinyproxy answers a wrong password with 401.
+        StatusCode::PROXY_AUTHENTICATION_REQUIRED | StatusCode::UNAUTHORIZED => {
+            return Err(Refusal::of_login(login));
+        }
         status if !status.is_success() => {
             let reason = format!("it answers {status}");
             return Err(Refusal::Target { target, reason });
