@@ -8,7 +8,7 @@ use std::{env, fs};
 use clap::Args;
 use portolan_commands::flags::{self, AccessFlags, CredentialSources};
 use portolan_dns::{BindingName, DnsProvider, UnsealedAccess, UnsealedBinding};
-use portolan_sandbox::{Grants, Plugin, Sandbox, SandboxOptions, Tape};
+use portolan_sandbox::{Grants, Plugin, PluginKind, Sandbox, SandboxOptions, Tape};
 use portolan_steering::connect_to;
 use prometheus::Registry;
 use secrecy::SecretString;
@@ -122,6 +122,10 @@ impl AccountFlags {
         let grant = |url: &String| json!({"url": url, "private": self.private});
         recording.hosts.extend(self.hosts.iter().map(grant));
         let mut fields = self.access.fields()?;
+        if plugin.kind() != PluginKind::DnsProvider && !fields.is_empty() {
+            let reason = "only DNS providers take a proxy, certificates and limits of their own";
+            return Err(AuthorError::Argument(reason.to_owned()));
+        }
         let mut secret = |field| Some(fields.remove(field)?.as_str()?.into());
         let access = UnsealedAccess {
             proxy_login: secret("proxy_login"),
