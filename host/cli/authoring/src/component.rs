@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use clap::Args;
-use portolan_sandbox::{LoadError, MANIFEST_SECTION, Manifest, Package, inspect};
+use portolan_sandbox::{LoadError, MANIFEST_SECTION, Manifest, Package, Setting, inspect};
 use portolan_text::Kind;
 use serde_json::json;
 use wasm_encoder::{CustomSection, Section as _};
@@ -91,7 +91,7 @@ impl Inspect {
         let is_inert = |import: &&String| INERT.iter().any(|it| import.starts_with(it));
         let (inert, imports): (Vec<_>, Vec<_>) = plugin.imports.iter().partition(is_inert);
         let manifest = &plugin.manifest;
-        let settings = manifest.settings["properties"].as_object();
+        let stated = |field: &Option<String>| field.as_deref().unwrap_or("not stated").to_owned();
         let signature = match package.signature {
             Some(_) => "beside it; `portolan plugin verify` checks it",
             None => "none",
@@ -99,13 +99,13 @@ impl Inspect {
         let rows = [
             ("plugin", format!("{} {}", manifest.name, manifest.version)),
             ("description", manifest.description.clone()),
+            ("homepage", stated(&manifest.homepage)),
+            ("source", stated(&manifest.source)),
+            ("license", stated(&manifest.license)),
             ("world", format!("{} ({})", manifest.world, plugin.kind())),
             ("hosts", list(&manifest.hosts)),
             ("credentials", list(&manifest.credentials)),
-            (
-                "settings",
-                list(settings.into_iter().flat_map(|it| it.keys())),
-            ),
+            ("settings", list(Setting::all(&manifest.settings))),
             ("exports", plugin.export()),
             ("imports", list(&imports)),
             ("inert imports", inert.len().to_string()),

@@ -1,10 +1,13 @@
 //! A plugin's manifest, which is read without running the plugin.
 
+mod provenance;
+
 use std::{collections::BTreeMap, num::NonZeroU32, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{CredentialAsk, HostGrant, LoadError};
+pub use self::provenance::Provenance;
+use crate::{Asks, CredentialAsk, HostGrant, LoadError};
 
 /// The custom section with the manifest, in the component or in a core module inside it.
 pub const SECTION: &str = "portolan:manifest";
@@ -38,6 +41,15 @@ pub struct Manifest {
     /// One line for the operator.
     #[serde(default)]
     pub description: String,
+    /// The URL of its documentation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub homepage: Option<String>,
+    /// The URL of its source code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
+    /// Its licence, as an SPDX expression: `MIT OR Apache-2.0`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub license: Option<String>,
     /// The world that the plugin implements, such as `portolan:dns/dns-provider@0.2.0`.
     pub world: String,
     /// The hosts that the plugin requests, as host grants. The operator grants these or others.
@@ -161,9 +173,30 @@ impl Manifest {
         Ok(manifest)
     }
 
-    fn check(&self) -> Result<(), String> {
+    /// What the plugin requests.
+    pub fn asks(&self) -> Asks {
+        Asks {
+            hosts: self.hosts.clone(),
+            credentials: self.credentials.clone(),
+            settings: self.settings.clone(),
+        }
+    }
+
+    /// Where the plugin says that it comes from.
+    pub fn provenance(&self) -> Provenance {
+        Provenance {
+            homepage: self.homepage.clone(),
+            source: self.source.clone(),
+            license: self.license.clone(),
+        }
+    }
+
+    /// Checks the name and the version of a plugin.
+    ///
+    /// # Errors
+    /// A sentence for the author.
+    pub fn check_identity(name: &str, version: &str) -> Result<(), String> {
         let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-        let Self { name, version, .. } = self;
         if !name.starts_with(plain)
             || !name.chars().all(|c| plain(c) || c == '-')
             || name.len() > 63
@@ -176,6 +209,12 @@ impl Manifest {
         if version.is_empty() || version.len() > 63 || !version.chars().all(version_fits) {
             return Err(format!("`version` is {version:?}; write one like `0.1.0`"));
         }
+        Ok(())
+    }
+
+    fn check(&self) -> Result<(), String> {
+        Self::check_identity(&self.name, &self.version)?;
+        self.provenance().check()?;
         let tokens = self.credentials.iter().filter(|ask| ask.token.is_some());
         if self.credentials.len() > MAX_CREDENTIALS || tokens.count() > MAX_TOKENS {
             return Err(format!(
@@ -216,6 +255,32 @@ mod tests {
         assert_eq!(manifest.hosts[0].to_string(), "alidns.aliyuncs.com");
         assert!(manifest.credentials[0].required);
         assert_eq!(manifest.limits, LimitAsks::default());
+    }
+
+    #[test]
+    fn links_are_web_addresses_that_hide_nothing_and_a_licence_is_plain() {
+        let long = format!("https://a.example/{}", "a".repeat(500));
+        for (field, value, is_valid) in [
+            ("homepage", "https://a.example/b?c=d#e", true),
+            ("source", "http://git.a.example:3000/b.git", true),
+            ("license", "(MIT OR Apache-2.0) AND LicenseRef-a", true),
+            ("homepage", "javascript:alert(1)", false),
+            ("homepage", "https://a.example@b.example/", false),
+            ("homepage", "https://\u{430}.example/", false),
+            ("homepage", "https://a.example/\n\u{1b}[2J", false),
+            ("source", "https://", false),
+            ("source", &long, false),
+            ("license", "<b>MIT</b>", false),
+            ("license", " ", false),
+        ] {
+            match parse(|m| m[field] = json!(value)) {
+                Ok(it) => {
+                    assert!(is_valid, "{value}");
+                    assert!(it.provenance().fields().contains(&(field, Some(value))));
+                }
+                Err(error) => assert!(!is_valid && error.contains(field), "{error}"),
+            }
+        }
     }
 
     #[test]
