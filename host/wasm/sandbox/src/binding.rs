@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::{BindingError, Grants, expiring::Expiring, guard::Guard, zone_handles::ZoneHandles};
+use crate::{
+    BindingError, Grants, Plugin, expiring::Expiring, guard::Guard, zone_handles::ZoneHandles,
+};
 
 /// The state that all calls of one binding share.
 pub(crate) struct Binding {
@@ -21,10 +23,10 @@ pub(crate) struct Binding {
     pub(crate) slots: Arc<tokio::sync::Semaphore>,
 }
 
-/// A binding's settings; null becomes an empty object.
-pub(crate) fn settings(grants: &Grants) -> Value {
-    match &grants.settings {
-        Value::Null => json!({}),
-        settings => settings.clone(),
+impl Plugin {
+    /// The JSON text that a plugin of any kind receives for the settings that an operator has given: with the defaults
+    /// of its schema, and checked against it. Null stands for `{}`.
+    pub(crate) fn settings(&self, given: &Value) -> Result<String, BindingError> {
+        Ok(self.inspected().schema.complete(given)?.to_string())
     }
 }

@@ -1,11 +1,16 @@
-//! Checks a binding's settings against the JSON Schema in the plugin's manifest.
+//! Completes and checks settings with the JSON Schema in the plugin's manifest.
 //!
 //! The schema is as untrusted as the plugin. It is compiled without network or file access, and its
 //! patterns run in linear time. Its references must not multiply the work, or have no end.
 
-use jsonschema::{PatternOptions, Validator};
-use serde_json::Value;
+mod defaults;
+mod setting;
 
+use jsonschema::{PatternOptions, Validator};
+use serde_json::{Value, json};
+
+use self::defaults::Defaults;
+pub use self::setting::Setting;
 use crate::{BindingError, LoadError};
 
 /// The most values in a schema, and the most levels, once its references are replaced with their targets.
@@ -20,40 +25,69 @@ const UNBOUNDED: [&str; 4] = [
     "unevaluatedProperties",
 ];
 
+/// How many defaults that break their schema are left out one by one, each at the cost of another check.
+const MAX_BROKEN_DEFAULTS: usize = 8;
+
 /// A compiled settings schema.
-pub(crate) struct Schema(Validator);
+pub(crate) struct Schema {
+    source: Value,
+    validator: Validator,
+}
 
 impl Schema {
     pub(crate) fn compile(schema: &Value) -> Result<Self, LoadError> {
         expanded(schema, schema, 0, &mut 0)
             .map_err(|reason| LoadError::Manifest(format!("`settings` {reason}")))?;
-        jsonschema::options()
+        let validator = jsonschema::options()
             .with_pattern_options(PatternOptions::regex())
             .build(schema)
-            .map(Self)
-            .map_err(|error| LoadError::Manifest(format!("`settings` is no JSON Schema: {error}")))
-    }
-
-    /// Returns the first error.
-    pub(crate) fn check(&self, settings: &Value) -> Result<(), BindingError> {
-        if !settings.is_object() {
-            let reason = "must be a JSON object".to_owned();
-            return Err(BindingError::Settings {
-                path: String::new(),
-                reason,
-            });
-        }
-        self.0.validate(settings).map_err(|error| {
-            let mut path = error.instance_path().to_string();
-            if !path.is_empty() {
-                path.insert(0, ' ');
-            }
-            BindingError::Settings {
-                path,
-                reason: error.to_string(),
-            }
+            .map_err(|error| {
+                LoadError::Manifest(format!("`settings` is no JSON Schema: {error}"))
+            })?;
+        Ok(Self {
+            source: schema.clone(),
+            validator,
         })
     }
+
+    /// The settings with the defaults filled in, if they fit; otherwise the first error. Null stands for `{}`.
+    ///
+    /// JSON Schema does not require a default to be valid. So settings that fit as they are given are never refused: a
+    /// default that does not fit is left out, and all are if they do not fit together.
+    pub(crate) fn complete(&self, given: &Value) -> Result<Value, BindingError> {
+        let given = match given {
+            Value::Null => json!({}),
+            Value::Object(_) => given.clone(),
+            _ => return Err(unfit("", "must be a JSON object".to_owned())),
+        };
+        let mut broken = Vec::new();
+        loop {
+            let mut settings = given.clone();
+            let defaults = Defaults::fill(&self.source, &broken, &mut settings);
+            let Some((path, reason)) = self.first_error(&settings) else {
+                return Ok(settings);
+            };
+            match defaults.at(&path) {
+                Some(default) if broken.len() < MAX_BROKEN_DEFAULTS => broken.push(default),
+                _ if self.validator.is_valid(&given) => return Ok(given),
+                _ => return Err(unfit(&path, reason)),
+            }
+        }
+    }
+
+    /// The JSON pointer of a value that does not fit, and why.
+    fn first_error(&self, settings: &Value) -> Option<(String, String)> {
+        let error = self.validator.validate(settings).err()?;
+        Some((error.instance_path().to_string(), error.to_string()))
+    }
+}
+
+fn unfit(pointer: &str, reason: String) -> BindingError {
+    let path = match pointer {
+        "" => String::new(),
+        _ => format!(" {pointer}"),
+    };
+    BindingError::Settings { path, reason }
 }
 
 /// Counts the values in a part of a schema, and in all that it refers to.
@@ -86,9 +120,84 @@ fn expanded(root: &Value, part: &Value, depth: usize, count: &mut usize) -> Resu
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
+
+    fn completed(schema: &Value, given: Value) -> Value {
+        Schema::compile(schema).unwrap().complete(&given).unwrap()
+    }
+
+    #[test]
+    fn defaults_are_filled_in_at_every_level_and_through_references() {
+        let schema = json!({
+            "$defs": {
+                "port": { "type": "integer", "default": 53 },
+                "peer": { "properties": { "port": { "$ref": "#/$defs/port" } } },
+            },
+            "allOf": [{ "properties": { "region": { "default": "north" } } }],
+            "properties": {
+                "port": { "$ref": "#/$defs/port", "default": 5353 },
+                "primary": { "$ref": "#/$defs/peer", "default": {} },
+                "proxy": { "$ref": "#/$defs/peer" },
+                "others": { "items": { "$ref": "#/$defs/peer" } },
+                "views": { "additionalProperties": { "$ref": "#/$defs/peer" } },
+            },
+            "anyOf": [{ "properties": { "maybe": { "default": 1 } } }],
+            "required": ["region"],
+        });
+        assert_eq!(
+            completed(&schema, Value::Null),
+            json!({ "region": "north", "port": 5353, "primary": { "port": 53 } })
+        );
+        let given = json!({ "region": null, "port": 1, "others": [{}, { "port": 2 }], "views": { "CT": {} } });
+        let expected = json!({
+            "region": null, "port": 1, "primary": { "port": 53 },
+            "others": [{ "port": 53 }, { "port": 2 }], "views": { "CT": { "port": 53 } },
+        });
+        assert_eq!(completed(&schema, given), expected);
+        let shown = Setting::all(&schema).into_iter().map(|it| it.to_string());
+        assert_eq!(
+            Vec::from_iter(shown).join(", "),
+            r#"others, port (default 5353), primary (default {}), proxy, region (default "north"), views"#
+        );
+    }
+
+    #[test]
+    fn a_default_that_does_not_fit_refuses_no_settings() {
+        let schema = json!({ "properties": {
+            "a/b": { "type": "string", "default": null },
+            "good": { "type": "integer", "default": 1 },
+            "inner": { "default": {}, "properties": { "bad": { "minimum": 1, "default": 0 }, "good": { "default": 2 } } },
+        }});
+        assert_eq!(
+            completed(&schema, json!({})),
+            json!({ "good": 1, "inner": { "good": 2 } })
+        );
+        let own_mistake = Schema::compile(&schema)
+            .unwrap()
+            .complete(&json!({ "good": "x" }));
+        let error = own_mistake.unwrap_err().to_string();
+        assert!(error.contains("settings /good"), "{error}");
+
+        let either = json!({
+            "properties": { "region": { "default": "north" } },
+            "oneOf": [{ "required": ["region"] }, { "required": ["url"] }],
+        });
+        assert_eq!(completed(&either, json!({})), json!({ "region": "north" }));
+        assert_eq!(
+            completed(&either, json!({ "url": "u" })),
+            json!({ "url": "u" })
+        );
+    }
+
+    #[test]
+    fn defaults_within_defaults_do_not_multiply() {
+        let mut schema = json!({});
+        for _ in 0..8 {
+            schema = json!({ "properties": { "a": { "default": vec![json!({}); 100], "items": schema } } });
+        }
+        let size = completed(&schema, json!({})).to_string().len();
+        assert!((10_000..20_000).contains(&size), "{size}");
+    }
 
     #[test]
     fn settings_are_checked_with_the_place_that_is_wrong() {
@@ -99,9 +208,9 @@ mod tests {
             "additionalProperties": false,
         });
         let schema = Schema::compile(&schema).unwrap();
-        assert!(schema.check(&json!({ "server": "localhost" })).is_ok());
+        assert!(schema.complete(&json!({ "server": "localhost" })).is_ok());
         let error = schema
-            .check(&json!({ "server": 7 }))
+            .complete(&json!({ "server": 7 }))
             .unwrap_err()
             .to_string();
         assert!(
@@ -110,12 +219,12 @@ mod tests {
         );
         assert!(
             schema
-                .check(&json!({}))
+                .complete(&json!({}))
                 .unwrap_err()
                 .to_string()
                 .contains("server")
         );
-        assert!(schema.check(&json!([])).is_err());
+        assert!(schema.complete(&json!([])).is_err());
     }
 
     #[test]
@@ -138,7 +247,7 @@ mod tests {
             json!({ "properties": { "a": { "$dynamicRef": "#" } }, "not": { "$ref": "#" } }),
         ] {
             if let Ok(schema) = Schema::compile(&schema) {
-                let _ = schema.check(&json!({ "a": { "a": {} } }));
+                let _ = schema.complete(&json!({ "a": { "a": {} } }));
             }
         }
     }
