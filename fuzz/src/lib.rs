@@ -6,6 +6,7 @@ mod dyndns;
 mod files;
 mod forms;
 mod networks;
+mod plugin_index;
 mod search;
 mod state_files;
 mod times;
@@ -36,7 +37,12 @@ pub struct Target {
 }
 
 /// All of them.
-pub static TARGETS: [Target; 15] = [
+pub static TARGETS: [Target; 16] = [
+    Target {
+        name: "index",
+        check: plugin_index::read,
+        seeds: || vec![plugin_index::INDEX.into()],
+    },
     Target {
         name: "form",
         check: forms::form,
@@ -115,6 +121,7 @@ pub static TARGETS: [Target; 15] = [
 ];
 
 const MANIFEST: &str = r##"{"manifest":1,"name":"a","version":"1","world":"portolan:dns/dns-provider@0.2.0",
+"homepage":"https://a.example/","license":"MIT",
 "hosts":["*.a.example:8443",{"url":"dns://[::1]","private":true}],"rates":[{"requests":1,"seconds":1}],
 "credentials":[{"name":"t","uses":["body"],"token":{"from":{"json":"/token"},"expires_in":"/ttl"}}],
 "settings":{"$defs":{"n":{"pattern":"^a+$"}},"properties":{"n":{"allOf":[{"$ref":"#/$defs/n"}]}}}}"##;
