@@ -1,6 +1,6 @@
 //! Plugins, and which versions of them the group trusts: `/api/v1/plugins`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, NoContent, Response};
@@ -45,7 +45,10 @@ pub(crate) struct Choice {
 /// `GET /api/v1/plugins`
 pub(crate) async fn list(State(state): Shared) -> Json<PluginList> {
     let (plugins, reports) = tokio::join!(state.plugins.list(), state.monitor.reports());
-    let views = plugins.into_iter().map(|it| view(&state, &reports, it));
+    let users = state.plugins.all_users().await.ok();
+    let views = plugins
+        .into_iter()
+        .map(|it| view(&state, &reports, users.as_ref(), it));
     Json(PluginList {
         plugins: join_all(views).await,
     })
@@ -61,7 +64,8 @@ pub(crate) async fn one(
     plugins.sort_by_key(|plugin| plugin.state != PluginState::Ready);
     let plugin = plugins.into_iter().next().ok_or_else(|| unknown(&name))?;
     let reports = state.monitor.reports().await;
-    Ok(Json(view(&state, &reports, plugin).await))
+    let users = state.plugins.all_users().await.ok();
+    Ok(Json(view(&state, &reports, users.as_ref(), plugin).await))
 }
 
 /// `GET /api/v1/plugins/{name}/log`: the last lines of all members.
@@ -86,7 +90,12 @@ fn unknown(name: &str) -> ApiError {
     ))
 }
 
-async fn view(state: &ApiState, reports: &Reports, status: PluginStatus) -> PluginView {
+async fn view(
+    state: &ApiState,
+    reports: &Reports,
+    users: Option<&BTreeMap<String, Vec<String>>>,
+    status: PluginStatus,
+) -> PluginView {
     let trusted = state.plugins.record(&status.name);
     let is_this = |digest: &Digest| status.digest.as_ref() == Some(&digest.to_string());
     let accepted = trusted.filter(|trusted| is_this(&trusted.digest));
@@ -102,6 +111,7 @@ async fn view(state: &ApiState, reports: &Reports, status: PluginStatus) -> Plug
             Some(_) => Vec::new(),
             None => differing_from(&status, reports),
         },
+        users: users.map(|all| all.get(&status.name).cloned().unwrap_or_default()),
         held,
         status,
     }

@@ -33,6 +33,9 @@ pub struct PluginView {
     /// What would change, if the version is held.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<VersionDiff>,
+    /// Who uses the plugin, such as `the provider ali`; absent if the member cannot tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub users: Option<Vec<String>>,
     /// The members on which another version runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elsewhere: Vec<DifferingPlugin>,

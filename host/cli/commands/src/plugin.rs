@@ -1,47 +1,32 @@
-//! `portolan plugin`, as far as it asks a server.
+//! `portolan plugin`, as far as it asks a server: a member of the group, a web server or a registry.
 
+mod download;
+mod facts;
+mod index;
+mod install;
 mod logs;
 #[cfg(feature = "oci")]
 pub(crate) mod oci;
-
-use std::path::{Path, PathBuf};
+mod pull;
+mod search;
+mod show;
+mod source;
 
 use clap::Args;
-use portolan_api_client::CallError;
-use portolan_api_types::plugins::{self, Acceptance, PluginView};
-use portolan_plugins::{Accepted, BrokenUser, Holder, VersionDiff};
-use portolan_sandbox::{Inspected, Package, inspect};
+use portolan_api_types::plugins::{self, PluginView};
+use portolan_plugins::{Accepted, Holder};
 use portolan_troubles::{DifferingPlugin, short_digest};
-use serde_json::json;
 
-pub(crate) use self::logs::Logs;
-use crate::table::{labelled_table, or_empty, time, word};
+pub use self::search::{INDEX_KEY_VARIABLE, INDEX_VARIABLE};
+pub(crate) use self::{
+    index::Index, install::Install, logs::Logs, pull::Pull, search::SearchIndex, show::Show,
+};
+use crate::table::{labelled_table, or_empty, word};
 use crate::{ClientError, Run, Session};
-
-/// How often a component is sent if no answer comes in time. The server goes on to compile it meanwhile.
-const ATTEMPTS: usize = 5;
 
 /// All plugins.
 #[derive(Debug, Args)]
 pub struct List {}
-
-/// A plugin to show.
-#[derive(Debug, Args)]
-pub struct Show {
-    /// Its name
-    name: String,
-}
-
-/// A component to install.
-#[derive(Debug, Args)]
-pub struct Install {
-    /// The component (.wasm), with its signature if FILE.minisig is there; or its place in a registry
-    #[arg(value_name = "FILE|oci://REFERENCE")]
-    file: PathBuf,
-    /// Install it even if it does not work for all who use the plugin
-    #[arg(long)]
-    force: bool,
-}
 
 /// A version to accept.
 #[derive(Debug, Args)]
@@ -85,42 +70,6 @@ impl Run for List {
     }
 }
 
-impl Run for Show {
-    async fn run(self, session: &Session) -> Result<(), ClientError> {
-        let reply = session.api.call(plugins::list()).await?.map(|all| {
-            let versions = all["plugins"].as_array().into_iter().flatten();
-            let versions = versions.filter(|plugin| plugin["name"] == self.name.as_str());
-            json!({"plugins": Vec::from_iter(versions)})
-        });
-        if reply.read()?.plugins.is_empty() {
-            let reason = format!("there is no plugin {}", self.name);
-            return Err(ClientError::refused(404, reason));
-        }
-        if session.json() {
-            return session.show_json(&reply.json()["plugins"]);
-        }
-        session.print(&reply, |versions| {
-            Vec::from_iter(versions.plugins.iter().map(plugin_text)).join("\n")
-        })
-    }
-}
-
-impl Run for Install {
-    async fn run(self, session: &Session) -> Result<(), ClientError> {
-        let (package, plugin) = read(&self.file).await?;
-        let mut attempts = 1;
-        let reply = loop {
-            let call = plugins::install(&plugin.manifest.name, self.force);
-            let (component, signature) = (package.component.clone(), package.signature.as_deref());
-            match session.api.upload(call, component, signature).await {
-                Err(CallError::Refused { status: 504, .. }) if attempts < ATTEMPTS => attempts += 1,
-                reply => break reply?,
-            }
-        };
-        session.print(&reply, accepted_text)
-    }
-}
-
 impl Run for Accept {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let accept = plugins::accept(&self.name, &self.digest, self.force);
@@ -140,26 +89,6 @@ impl Run for Remove {
         let sentence = format!("the plugin {} is removed", self.name);
         session.change(plugins::remove(&self.name), &sentence).await
     }
-}
-
-/// Reads a plugin from a file or from a registry, and checks it.
-async fn read(source: &Path) -> Result<(Package, Inspected), ClientError> {
-    let name = source.to_string_lossy();
-    let package = match name.starts_with("oci://") {
-        #[cfg(feature = "oci")]
-        true => oci::pull(&name).await?,
-        #[cfg(not(feature = "oci"))]
-        true => {
-            return Err(ClientError::Usage(
-                "this program was built without the feature `oci`".to_owned(),
-            ));
-        }
-        false => Package::read(source)
-            .map_err(|error| ClientError::Usage(format!("cannot read {name}: {error}")))?,
-    };
-    let plugin = inspect(&package.component)
-        .map_err(|error| ClientError::Usage(format!("{name} is no plugin: {error}")))?;
-    Ok((package, plugin))
 }
 
 /// Says which version runs now, and which members get it later.
@@ -212,51 +141,11 @@ fn plugins_table(plugins: &[PluginView], width: Option<u16>) -> String {
     labelled_table(rows, width)
 }
 
-/// A plugin in one line, and below it what else there is to know.
-fn plugin_text(plugin: &PluginView) -> String {
-    let status = &plugin.status;
-    let version = version_text(status.version.as_ref(), status.digest.as_ref());
-    let mut head = format!("{} {version}: {}", status.name, word(&status.state));
-    if let Some(Acceptance { by, at_ms, .. }) = &plugin.accepted {
-        head.push_str(&format!(", accepted by {by} at {}", time(*at_ms)));
-    }
-    let mut lines = vec![head];
-    let signed = plugin.status.signed_by.iter();
-    lines.extend(signed.map(|key| format!("signed with the key {key}")));
-    lines.extend(plugin.status.error.clone());
-    lines.extend(plugin.elsewhere.iter().map(elsewhere_text));
-    if let Some(held) = &plugin.held {
-        lines.extend(changes(held));
-        let digest = plugin.status.digest.as_deref().map_or("", short_digest);
-        lines.push(format!(
-            "accept it with `portolan plugin accept {} --digest {digest}`",
-            plugin.status.name
-        ));
-    }
-    lines.join("\n  ")
-}
-
-/// What a version that waits would change.
-fn changes(held: &VersionDiff) -> Vec<String> {
-    let credentials = held.credentials.iter().map(ToString::to_string);
-    let named: [(&str, Vec<String>); 5] = [
-        ("new hosts", held.hosts.iter().map(word).collect()),
-        ("new credentials", credentials.collect()),
-        ("tokens that it could see", held.uncovered_tokens.clone()),
-        ("changed settings", held.settings.clone()),
-        ("new imports", held.imports.clone()),
-    ];
-    let named = named.into_iter().filter(|(_, names)| !names.is_empty());
-    let named = named.map(|(what, names)| format!("{what}: {}", names.join(", ")));
-    let broken = held.breaks.iter();
-    let broken = broken.map(|BrokenUser { user, reason }| format!("would break {user}: {reason}"));
-    named.chain(broken).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{from_value, json};
 
+    use super::show::plugin_text;
     use super::*;
 
     #[test]

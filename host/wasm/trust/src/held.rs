@@ -1,8 +1,8 @@
-//! How a version that waits for an operator differs from the trusted one.
+//! How a version that waits for an operator, or is about to be installed, differs from the one that runs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_sandbox::{Asks, CredentialAsk, HostGrant};
+use portolan_sandbox::{Asks, CredentialAsk, HostGrant, Inspected, PluginStatus, Setting};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -32,21 +32,59 @@ pub struct VersionDiff {
     pub breaks: Vec<BrokenUser>,
 }
 
+/// What is compared of a version.
+struct Version<'a> {
+    version: String,
+    asks: &'a Asks,
+    imports: &'a [String],
+}
+
 impl VersionDiff {
     /// The difference to a version with this manifest and these imports.
     pub(crate) fn new(trusted: Trusted, version: String, asks: &Asks, imports: &[String]) -> Self {
+        let old = Version {
+            version: trusted.version,
+            asks: &trusted.asks,
+            imports: &trusted.imports,
+        };
+        let new = Version {
+            version,
+            asks,
+            imports,
+        };
+        Self::between(old, new)
+    }
+
+    /// What changes if a component replaces a plugin; none if the plugin's manifest is not known. Nothing is run, so
+    /// `breaks` is empty.
+    pub fn of_upgrade(running: &PluginStatus, component: &Inspected) -> Option<Self> {
+        let old = Version {
+            version: running.version.clone()?,
+            asks: running.asks.as_ref()?,
+            imports: &running.imports,
+        };
+        let manifest = &component.manifest;
+        let new = Version {
+            version: manifest.version.clone(),
+            asks: &manifest.asks(),
+            imports: &component.imports,
+        };
+        Some(Self::between(old, new))
+    }
+
+    fn between(old: Version<'_>, new: Version<'_>) -> Self {
         let places = |asks: &Asks| -> Vec<String> {
             let tokens = asks.credentials.iter().filter_map(|it| it.token.as_ref());
             tokens.map(|token| token.from.to_string()).collect()
         };
         Self {
-            uncovered_tokens: new_in(&places(&trusted.asks), &places(asks)),
-            from: trusted.version,
-            to: version,
-            hosts: new_in(&asks.hosts, &trusted.asks.hosts),
-            credentials: new_in(&asks.credentials, &trusted.asks.credentials),
-            settings: changed_settings(&trusted.asks.settings, &asks.settings),
-            imports: new_in(imports, &trusted.imports),
+            uncovered_tokens: new_in(&places(old.asks), &places(new.asks)),
+            from: old.version,
+            to: new.version,
+            hosts: new_in(&new.asks.hosts, &old.asks.hosts),
+            credentials: new_in(&new.asks.credentials, &old.asks.credentials),
+            settings: changed_settings(&old.asks.settings, &new.asks.settings),
+            imports: new_in(new.imports, old.imports),
             breaks: Vec::new(),
         }
     }
@@ -57,26 +95,31 @@ fn new_in<T: Clone + PartialEq>(new: &[T], old: &[T]) -> Vec<T> {
     only_there.cloned().collect()
 }
 
-/// The names of properties that differ between two JSON Schemas.
+/// The names of the settings that differ between two JSON Schemas, also if only in a part that they refer to.
 fn changed_settings(old: &Value, new: &Value) -> Vec<String> {
-    let is_required = |schema: &Value, name: &str| {
-        let required = schema["required"].as_array();
-        required.is_some_and(|all| all.iter().any(|it| it == name))
-    };
-    let form = |schema: &Value, name: &str| {
-        let property = schema["properties"][name].clone();
-        (property, is_required(schema, name))
-    };
-    let properties = [old, new].map(|schema| schema["properties"].as_object());
-    let names = properties
-        .into_iter()
-        .flatten()
-        .flat_map(|properties| properties.keys());
-    let names: BTreeSet<&String> = names.collect();
-    let changed = names
-        .into_iter()
-        .filter(|name| form(old, name) != form(new, name));
-    changed.cloned().collect()
+    let [old, new] = [old, new].map(|schema| {
+        let forms = Setting::all(schema).into_iter();
+        BTreeMap::from_iter(forms.map(|it| (it.name, (referred(schema, &it.parts), it))))
+    });
+    let names: BTreeSet<&str> = old.keys().chain(new.keys()).copied().collect();
+    let changed = names.into_iter().filter(|it| old.get(it) != new.get(it));
+    changed.map(str::to_owned).collect()
+}
+
+/// All that these parts of a schema refer to, directly or not, by JSON pointer.
+fn referred<'a>(root: &'a Value, parts: &[&'a Value]) -> BTreeMap<&'a str, &'a Value> {
+    let (mut targets, mut open) = (BTreeMap::new(), parts.to_vec());
+    while let Some(part) = open.pop() {
+        if let Some(pointer) = part["$ref"].as_str().and_then(|it| it.strip_prefix('#'))
+            && let Some(target) = root.pointer(pointer)
+            && targets.insert(pointer, target).is_none()
+        {
+            open.push(target);
+        }
+        open.extend(part.as_object().into_iter().flat_map(|it| it.values()));
+        open.extend(part.as_array().into_iter().flatten());
+    }
+    targets
 }
 
 #[cfg(test)]
@@ -90,6 +133,17 @@ mod tests {
     fn asks(hosts: Value, credentials: Value, settings: Value) -> Asks {
         let asks = json!({"hosts": hosts, "credentials": credentials, "settings": settings});
         serde_json::from_value(asks).unwrap()
+    }
+
+    #[test]
+    fn a_default_that_changes_behind_a_reference_is_a_changed_setting() {
+        let schema = |port: u16| {
+            json!({
+                "$defs": {"peer": {"properties": {"port": {"default": port}}}},
+                "properties": {"peers": {"items": {"$ref": "#/$defs/peer"}}, "url": {"type": "string"}},
+            })
+        };
+        assert_eq!(changed_settings(&schema(53), &schema(853)), ["peers"]);
     }
 
     #[test]

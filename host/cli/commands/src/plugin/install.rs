@@ -1,0 +1,134 @@
+//! `portolan plugin install`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use portolan_api_client::CallError;
+use portolan_api_types::plugins::{self, PluginView};
+use portolan_plugins::VersionDiff;
+use portolan_sandbox::{Inspected, PluginState};
+use portolan_troubles::short_digest;
+use serde_json::json;
+
+use super::source::{Pin, read};
+use super::{accepted_text, facts, version_text};
+use crate::{ClientError, Run, Session};
+
+/// How often a component is sent if no answer comes in time. The server goes on to compile it meanwhile.
+const ATTEMPTS: usize = 5;
+
+/// A component to install.
+#[derive(Debug, Args)]
+pub struct Install {
+    /// The component (.wasm), with its signature if the .minisig is beside it; or its place in a registry
+    #[arg(value_name = "FILE|URL|oci://REFERENCE")]
+    file: PathBuf,
+    #[command(flatten)]
+    pin: Pin,
+    /// Show what it requests, or what it changes as an upgrade, and install nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Install it even if it does not work for all who use the plugin
+    #[arg(long)]
+    force: bool,
+}
+
+impl Run for Install {
+    async fn run(self, session: &Session) -> Result<(), ClientError> {
+        let (package, plugin) = read(&self.file, &self.pin).await?;
+        let manifest = &plugin.manifest;
+        let running = match running(session, &manifest.name).await {
+            Ok(running) => running,
+            // Who may install need not be allowed to read.
+            Err(error) if !self.dry_run && is_only_unreadable(&error) => {
+                session.note(&format!("cannot tell what this changes: {error}"));
+                None
+            }
+            Err(error) => return Err(error.into()),
+        };
+        let upgrade = running.as_ref().and_then(|running| {
+            let changes = VersionDiff::of_upgrade(&running.status, &plugin)?;
+            Some((running, changes))
+        });
+        let changes = json!(upgrade.as_ref().map(|(_, changes)| changes));
+        match &upgrade {
+            _ if session.json() => {}
+            // Before the upload, so that it also explains a refusal.
+            Some((running, changes)) => session.line(&upgrade_text(running, &plugin, changes))?,
+            None if self.dry_run => session.line(&first_text(&plugin))?,
+            None => {}
+        }
+        if self.dry_run && session.json() {
+            return session.show_json(&json!({
+                "name": manifest.name, "version": manifest.version, "digest": plugin.digest,
+                "manifest": manifest, "changes": changes,
+            }));
+        }
+        if self.dry_run {
+            return session.line("nothing was installed");
+        }
+        let mut attempts = 1;
+        let reply = loop {
+            let call = plugins::install(&manifest.name, self.force);
+            let (component, signature) = (package.component.clone(), package.signature.as_deref());
+            match session.api.upload(call, component, signature).await {
+                Err(CallError::Refused { status: 504, .. }) if attempts < ATTEMPTS => attempts += 1,
+                reply => break reply?,
+            }
+        };
+        let reply = reply.map(|accepted| {
+            let fields = accepted.as_object().cloned().unwrap_or_default();
+            let changes = ("changes".to_owned(), changes);
+            fields.into_iter().chain([changes]).collect()
+        });
+        session.print(&reply, accepted_text)
+    }
+}
+
+fn is_only_unreadable(error: &CallError) -> bool {
+    error.status() == Some(403) || error.is_of_later_release()
+}
+
+/// The version that an installation replaces: the trusted one, or else the one that runs or is about to.
+async fn running(session: &Session, name: &str) -> Result<Option<PluginView>, CallError> {
+    let versions = session.fetch(plugins::list()).await?.plugins.into_iter();
+    let versions = versions.filter(|it| it.status.name == name && it.status.asks.is_some());
+    let versions = versions.filter(|it| it.status.state != PluginState::Held);
+    Ok(versions.min_by_key(|it| {
+        (
+            it.accepted.is_none(),
+            it.status.state == PluginState::Failed,
+        )
+    }))
+}
+
+fn upgrade_text(running: &PluginView, plugin: &Inspected, changes: &VersionDiff) -> String {
+    let (old, new) = (&running.status, &plugin.manifest);
+    let from = version_text(old.version.as_ref(), old.digest.as_ref());
+    if old.digest.as_ref() == Some(&plugin.digest) {
+        return facts::block(&format!("{} {from} is this very component", new.name), []);
+    }
+    let mut lines = facts::changes(changes);
+    if lines.is_empty() {
+        lines.push("no new hosts, credentials or imports, and the same settings".to_owned());
+    }
+    if let Some(kind) = old.kind.filter(|&kind| kind != plugin.kind()) {
+        lines.push(format!("kind: {}, was {kind}", plugin.kind()));
+    }
+    // A member that still awaits the component does not know its whole manifest.
+    if old.world.is_some() {
+        lines.extend(facts::moved(&old.provenance, &new.provenance()));
+    }
+    let to = short_digest(&plugin.digest);
+    let head = format!("{} {from} -> {} ({to})", new.name, new.version);
+    facts::block(&head, lines)
+}
+
+fn first_text(plugin: &Inspected) -> String {
+    let manifest = &plugin.manifest;
+    let (name, version) = (&manifest.name, &manifest.version);
+    let (digest, kind) = (short_digest(&plugin.digest), plugin.kind());
+    let head = format!("{name} {version} ({digest}) is a new {kind}");
+    let lines = facts::about(&manifest.description, &manifest.provenance());
+    facts::block(&head, [lines, facts::asks(&manifest.asks())].concat())
+}

@@ -1,0 +1,50 @@
+//! `portolan plugin pull`.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use clap::Args;
+use portolan_sandbox::Package;
+
+use super::source::{Pin, read, told};
+use crate::ClientError;
+
+/// A plugin to pull.
+#[derive(Debug, Args)]
+pub struct Pull {
+    /// Where it is: on a web server, or in a registry with a tag or with @sha256:…
+    #[arg(value_name = "URL|oci://REFERENCE")]
+    reference: String,
+    #[command(flatten)]
+    pin: Pin,
+    /// Where the plugin goes [default: NAME.wasm, with the name in its manifest]
+    #[arg(long, short, value_name = "FILE")]
+    output: Option<PathBuf>,
+}
+
+impl Pull {
+    /// Returns the name of the file.
+    pub(crate) async fn run(self, json: bool) -> Result<String, ClientError> {
+        if !self.reference.contains("://") {
+            let forms = "write the place as https://HOST/PATH, or as oci://REGISTRY/NAME:TAG";
+            return Err(ClientError::Usage(forms.to_owned()));
+        }
+        let (package, plugin) = read(Path::new(&self.reference), &self.pin).await?;
+        let file = self
+            .output
+            .unwrap_or_else(|| format!("{}.wasm", plugin.manifest.name).into());
+        let name = file.display().to_string();
+        write(&file, &package)
+            .map_err(|error| ClientError::Failed(format!("cannot write {name}: {error}")))?;
+        Ok(told(json, "file", &name, &plugin))
+    }
+}
+
+fn write(file: &Path, package: &Package) -> io::Result<()> {
+    fs::write(file, &package.component)?;
+    let beside = Package::signature_file(file);
+    package
+        .signature
+        .as_ref()
+        .map_or(Ok(()), |text| fs::write(beside, text))
+}
