@@ -14,6 +14,8 @@ pub enum PluginKind {
     DnsProvider,
     /// Proposes moves of slots: `portolan:migration/migration-policy`.
     MigrationPolicy,
+    /// Delivers alarms to a service: `portolan:notify/notifier`.
+    Notifier,
 }
 
 /// A version of the interfaces in `wit/`.
@@ -31,6 +33,7 @@ pub(crate) enum Interface {
     Provider,
     Records,
     Policy,
+    Notify,
 }
 
 /// The interface that a plugin exports.
@@ -41,8 +44,11 @@ impl Export {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let interfaces = [Interface::Provider, Interface::Records, Interface::Policy];
         let shared = |it| [Self(it, Version::V0_2), Self(it, Version::V0_1)];
-        let newest = [Self(Interface::Records, Version::V0_3)];
-        newest
+        let others = [
+            Self(Interface::Records, Version::V0_3),
+            Self(Interface::Notify, Version::V0_1),
+        ];
+        others
             .into_iter()
             .chain(interfaces.into_iter().flat_map(shared))
     }
@@ -53,6 +59,7 @@ impl Export {
             Interface::Provider => "dns/provider",
             Interface::Records => "records/records",
             Interface::Policy => "migration/policy",
+            Interface::Notify => "notify/notify",
         })
     }
 
@@ -62,6 +69,7 @@ impl Export {
             Interface::Provider => "dns/dns-provider",
             Interface::Records => "records/records-provider",
             Interface::Policy => "migration/migration-policy",
+            Interface::Notify => "notify/notifier",
         })
     }
 
@@ -81,6 +89,7 @@ impl Export {
                 "describe list-zones list-records add-record update-record delete-record"
             }
             Interface::Policy => "describe validate propose",
+            Interface::Notify => "describe deliver",
         };
         let own = match self {
             Self(Interface::Provider, Version::V0_2) => "find-zone poll",
@@ -96,6 +105,7 @@ impl Export {
         match self.0 {
             Interface::Provider | Interface::Records => PluginKind::DnsProvider,
             Interface::Policy => PluginKind::MigrationPolicy,
+            Interface::Notify => PluginKind::Notifier,
         }
     }
 }
@@ -103,6 +113,10 @@ impl Export {
 impl PluginKind {
     /// Why a component of this kind may not import `import`, which other kinds may; none if it may.
     pub(crate) fn refusal(self, import: &str) -> Option<&'static str> {
+        if self == Self::Notifier {
+            let sends_dns = import.starts_with("portolan:plugin/dns-message@");
+            return sends_dns.then_some("it reaches its service over HTTP");
+        }
         if self == Self::DnsProvider || PURE.iter().any(|package| import.starts_with(package)) {
             return None;
         }
@@ -125,6 +139,7 @@ impl PluginKind {
         match self {
             Self::DnsProvider => "all of portolan:plugin and of WASI 0.2",
             Self::MigrationPolicy => "portolan:plugin/log, and wasi:cli and wasi:io",
+            Self::Notifier => "the rest of portolan:plugin, and WASI 0.2",
         }
     }
 }
@@ -139,6 +154,7 @@ impl fmt::Display for PluginKind {
         f.write_str(match self {
             Self::DnsProvider => "DNS provider",
             Self::MigrationPolicy => "migration policy",
+            Self::Notifier => "notifier",
         })
     }
 }
@@ -146,6 +162,15 @@ impl fmt::Display for PluginKind {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_notifier_gets_all_but_dns_messages() {
+        let refuses = |import| PluginKind::Notifier.refusal(import).is_some();
+        assert!(refuses("portolan:plugin/dns-message@0.1.0"));
+        assert!(refuses("portolan:plugin/dns-message@0.2.0"));
+        assert!(!refuses("portolan:plugin/http@0.2.0"));
+        assert!(!refuses("wasi:http/outgoing-handler@0.2.0"));
+    }
 
     #[test]
     fn a_policy_gets_its_log_and_nothing_that_varies() {
