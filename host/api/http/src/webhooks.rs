@@ -2,9 +2,10 @@
 
 use axum::extract::State;
 use axum::response::NoContent;
-use portolan_access::Scope;
+use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::resource::NoOptions;
 use portolan_api_types::webhooks::{WebhookResource, WebhookView};
+use portolan_consensus::Revision;
 use serde_json::{Value, json};
 
 use crate::params::Names;
@@ -30,8 +31,9 @@ impl Served for WebhookResource {
 
     async fn store(write: WriteRequest<'_>, body: Value, _: NoOptions) -> Found<WebhookView> {
         let (webhooks, name) = (write.state.monitor.webhooks(), write.name);
-        let before = webhooks.get(name).await.ok().map(|(view, _)| view);
-        let (view, revision) = webhooks.put(name, body, write.revision).await?;
+        let (before, found) = webhooks.get(name).await.ok().unzip();
+        let expected = check_grants(write, &body, before.as_ref(), found)?;
+        let (view, revision) = webhooks.put(name, body, expected).await?;
         let what = format!("webhook/{name}");
         write.client.changed(&what, before, &view);
         Ok(Document(view, revision))
@@ -43,6 +45,29 @@ impl Served for WebhookResource {
         webhooks.delete(name, write.revision).await?;
         write.client.changed(&format!("webhook/{name}"), before, ());
         Ok(())
+    }
+}
+
+/// Refuses a change that grants a plugin more hosts, unless the client may change grants. Returns the revision that
+/// the change must be based on, so that it holds for what was compared.
+fn check_grants(
+    write: WriteRequest<'_>,
+    body: &Value,
+    before: Option<&WebhookView>,
+    found: Option<Revision>,
+) -> Result<Option<Revision>, ApiError> {
+    let hosts = body["hosts"].as_array().filter(|it| !it.is_empty());
+    let may_grant = write.client.may(Scope::Plugins, Verb::Write, Target::All);
+    let (Some(hosts), Err(refusal)) = (hosts, may_grant) else {
+        return Ok(write.revision);
+    };
+    let granted = before.map(|it| &it.hosts[..]).unwrap_or_default();
+    match hosts
+        .iter()
+        .all(|host| granted.iter().any(|it| json!(it) == *host))
+    {
+        true => Ok(write.revision.or(found)),
+        false => Err(refusal.at("hosts")),
     }
 }
 

@@ -3,16 +3,18 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
-use portolan_api_types::resource::NoOptions;
+use portolan_api_types::resource::{NoOptions, Resource as _};
 use portolan_api_types::webhooks::{self, WebhookList, WebhookResource};
 use secrecy::ExposeSecret as _;
 use serde_json::{Value, json};
 
 use crate::dns::joined;
-use crate::dns::secrets::from_file;
+use crate::dns::provider_changes::host;
+use crate::dns::secrets::{CredentialFlags, from_file};
 use crate::resource::{self, Fields, SetArguments};
+use crate::settings::{schema_of, typed_settings};
 use crate::table::{table, word};
-use crate::{ClientError, Run, Session};
+use crate::{ClientError, Run, Session, key_value};
 
 /// What to do with webhooks.
 #[derive(Debug, Subcommand)]
@@ -30,15 +32,28 @@ pub enum WebhookCommand {
         name: String,
         #[command(flatten)]
         changes: Box<WebhookChanges>,
+        #[command(flatten)]
+        credentials: CredentialFlags,
         /// The whole webhook as JSON, from a file or, with -, from stdin; fields that are left out get their
         /// defaults
-        #[arg(long, value_name = "FILE|-", conflicts_with = "WebhookChanges")]
+        #[arg(long, value_name = "FILE|-", conflicts_with_all = ["WebhookChanges", "credential_file", "credential_env", "forget_credential"])]
         file: Option<PathBuf>,
     },
     /// Send a test message to a webhook; if that fails, show the answer of its service
     Test {
         /// The webhook
         name: String,
+    },
+    /// Allow a webhook's plugin to reach more hosts
+    Grant {
+        /// The webhook
+        name: String,
+        /// The hosts
+        #[arg(value_name = "[https://]HOST[:PORT]|JSON", required_unless_present = "private", value_parser = host)]
+        hosts: Vec<Value>,
+        /// A host that may have private addresses; may be given several times
+        #[arg(long, value_name = "[https://]HOST[:PORT]")]
+        private: Vec<String>,
     },
     /// Delete a webhook
     Delete {
@@ -72,6 +87,15 @@ pub struct WebhookChanges {
     /// Whether its host may have a private address
     #[arg(long, value_name = "BOOL")]
     allow_private: Option<bool>,
+    /// The notifier that delivers its messages, in place of a URL and a format
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["url_file", "format", "secret_file", "allow_private"])]
+    plugin: Option<String>,
+    /// One of the plugin's settings, KEY=null removes it; may be given several times
+    #[arg(long = "setting", value_name = "KEY=VALUE", value_parser = key_value::label)]
+    settings: Vec<(String, String)>,
+    /// A host that the plugin may reach; the flags replace the whole list (`grant` adds to it)
+    #[arg(long = "host", value_name = "[https://]HOST[:PORT]|JSON", value_parser = host)]
+    hosts: Vec<Value>,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -83,6 +107,42 @@ enum Format {
 }
 
 impl WebhookChanges {
+    /// The changes to a stored webhook, which is null if there is none. What belongs to its former plugin or URL goes.
+    async fn to(
+        self,
+        session: &Session,
+        stored: &Value,
+        credentials: CredentialFlags,
+    ) -> Result<Fields, ClientError> {
+        let before = stored["plugin"].as_str();
+        let after = self
+            .plugin
+            .as_deref()
+            .or(before.filter(|_| self.url_file.is_none()));
+        let mut changes = Fields::new();
+        if after != before {
+            changes = resource::given([
+                ("url", Some(Value::Null)),
+                ("secret", Some(Value::Null)),
+                ("format", Some("generic".into())),
+                ("allow_private", Some(false.into())),
+                ("plugin", Some(after.into())),
+                ("settings", Some(removal(&stored["settings"]))),
+                ("credentials", Some(removal(&stored["credentials"]))),
+                ("hosts", Some(json!([]))),
+            ]);
+        }
+        let schema = schema_of(session, after.unwrap_or_default(), &self.settings).await?;
+        let settings = typed_settings(&schema, &self.settings);
+        for (field, members) in [("settings", settings), ("credentials", credentials.read()?)] {
+            for (name, value) in members {
+                changes.entry(field).or_insert(Value::Null)[name] = value;
+            }
+        }
+        changes.extend(self.fields()?);
+        Ok(changes)
+    }
+
     fn fields(self) -> Result<Fields, ClientError> {
         let secret = |file: PathBuf| from_file(&file).map(|it| Value::from(it.expose_secret()));
         let format = self.format.and_then(|format| format.to_possible_value());
@@ -98,8 +158,37 @@ impl WebhookChanges {
             ("template", self.template.map(Value::from)),
             ("kinds", kinds),
             ("allow_private", self.allow_private.map(Value::from)),
+            ("hosts", (!self.hosts.is_empty()).then(|| self.hosts.into())),
         ]))
     }
+}
+
+/// The change that removes each member of an object.
+fn removal(object: &Value) -> Value {
+    let names = object.as_object().into_iter().flat_map(Fields::keys);
+    Fields::from_iter(names.map(|name| (name.clone(), Value::Null))).into()
+}
+
+async fn grant(session: &Session, name: &str, hosts: Vec<Value>) -> Result<(), ClientError> {
+    let reply = session.api.call(WebhookResource::get(name)).await?;
+    let mut webhook = Value::from(resource::fields(&reply)?);
+    if webhook["plugin"].is_null() {
+        return Err(ClientError::Failed(format!(
+            "the webhook {name} has a URL, and needs no grants; they are for webhooks with a plugin"
+        )));
+    }
+    let mut granted = webhook["hosts"].as_array().cloned().unwrap_or_default();
+    for host in hosts {
+        if !granted.contains(&host) {
+            granted.push(host);
+        }
+    }
+    webhook["hosts"] = granted.into();
+    let put = WebhookResource::put(name, &webhook, NoOptions {});
+    let done = format!("the plugin of webhook {name} may reach these hosts");
+    session
+        .change(put.only_if(resource::unchanged(&reply)), &done)
+        .await
 }
 
 impl Run for WebhookCommand {
@@ -110,18 +199,39 @@ impl Run for WebhookCommand {
             Self::Set {
                 name,
                 changes,
+                credentials,
                 file,
             } => {
+                let stored = match file {
+                    Some(_) => None,
+                    None => {
+                        resource::find(session, WebhookResource::get(&name))
+                            .await?
+                            .0
+                    }
+                };
                 let given = SetArguments {
                     file,
-                    changes: changes.fields()?,
-                    flags: "--url-file, --format, --kinds",
+                    changes: changes.to(session, &json!(stored), credentials).await?,
+                    flags: "--url-file, --plugin, --kinds",
                 };
                 resource::set::<WebhookResource>(session, &name, given, NoOptions {}).await
             }
             Self::Test { name } => {
                 let sentence = format!("webhook {name} has received the test message");
                 session.change(webhooks::test(&name), &sentence).await
+            }
+            Self::Grant {
+                name,
+                mut hosts,
+                private,
+            } => {
+                hosts.extend(
+                    private
+                        .iter()
+                        .map(|url| json!({"url": url, "private": true})),
+                );
+                grant(session, &name, hosts).await
             }
             Self::Delete { name } => {
                 resource::delete::<WebhookResource>(session, &name, NoOptions {}).await
@@ -136,12 +246,11 @@ fn webhooks_table(list: &WebhookList, width: Option<u16>) -> String {
             true => "all".to_owned(),
             false => joined(&webhook.kinds),
         };
-        [
-            webhook.name.clone(),
-            word(&webhook.format),
-            webhook.url.clone(),
-            kinds,
-        ]
+        let (format, url) = match &webhook.plugin {
+            Some(plugin) => (format!("plugin {plugin}"), joined(&webhook.hosts)),
+            None => (word(&webhook.format), webhook.url.clone()),
+        };
+        [webhook.name.clone(), format, url, kinds]
     });
     table(["NAME", "FORMAT", "URL", "KINDS"], rows, width)
 }

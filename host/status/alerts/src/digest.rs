@@ -6,10 +6,23 @@ use crate::message::{Condition, Message};
 
 /// Up to this many alarms of a kind get a message each, if there is room.
 const TOLD_ALONE: usize = 3;
-/// A digest has the summaries that fit into so many bytes, and then the subjects that fit into `LONGEST`. Slack
-/// shows 4,000 characters; the others take more.
-const IN_FULL: usize = 1_500;
+/// The most bytes of a list of alarms. Slack shows 4,000 characters; the other formats take more.
 const LONGEST: usize = 3_000;
+
+/// Whether alarms of the same kind and state share a message.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Grouping {
+    Alone,
+    /// The message has the summaries that fit into half of so many bytes, and then the subjects that fit.
+    Together(usize),
+}
+
+impl Grouping {
+    /// For a service that takes texts of this many bytes. A quarter is left for the rest of the template.
+    pub(crate) fn within(text_bytes: usize) -> Self {
+        Self::Together(LONGEST.min(text_bytes / 4 * 3))
+    }
+}
 
 /// A message to send, and the alarms that it stands for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,8 +37,16 @@ impl Digest {
     /// At most `room` messages for those that are due, the oldest first; the rest stays due. Alarms of the same
     /// kind and state are told together. Without a limit, each is told alone.
     pub fn of(due: Vec<Message>, room: Option<usize>) -> Vec<Self> {
-        let Some(room) = room else {
-            return due.into_iter().map(Self::alone).collect();
+        match room {
+            Some(room) => Self::grouped(due, room, Grouping::Together(LONGEST)),
+            None => due.into_iter().map(Self::alone).collect(),
+        }
+    }
+
+    pub(crate) fn grouped(mut due: Vec<Message>, room: usize, grouping: Grouping) -> Vec<Self> {
+        let Grouping::Together(longest) = grouping else {
+            due.sort_by_key(|message| message.condition.since_ms);
+            return due.into_iter().take(room).map(Self::alone).collect();
         };
         let mut alike: BTreeMap<(&str, String), Vec<Message>> = BTreeMap::new();
         for message in due {
@@ -38,7 +59,7 @@ impl Digest {
                 spare -= messages.len() - 1;
                 digests.extend(messages.into_iter().map(Self::alone));
             } else {
-                digests.push(Self::together(messages));
+                digests.push(Self::together(messages, longest));
             }
         }
         digests.sort_by_key(|digest| digest.message.condition.since_ms);
@@ -46,7 +67,8 @@ impl Digest {
         digests
     }
 
-    fn alone(message: Message) -> Self {
+    /// The message for one alarm.
+    pub fn alone(message: Message) -> Self {
         Self {
             covers: vec![message.clone()],
             message,
@@ -54,15 +76,15 @@ impl Digest {
     }
 
     /// `covers` is not empty.
-    fn together(mut covers: Vec<Message>) -> Self {
+    fn together(mut covers: Vec<Message>, longest: usize) -> Self {
         covers.sort_by_key(|message| message.condition.since_ms);
         let mut rest = covers.iter().map(|message| &message.condition).peekable();
         let mut summary = String::new();
-        while let Some(it) = rest.next_if(|it| summary.len() + it.summary.len() < IN_FULL) {
+        while let Some(it) = rest.next_if(|it| summary.len() + it.summary.len() < longest / 2) {
             summary += &format!("\n- {}", it.summary);
         }
         let mut separator = "\n- ";
-        while let Some(it) = rest.next_if(|it| summary.len() + it.subject.len() < LONGEST) {
+        while let Some(it) = rest.next_if(|it| summary.len() + it.subject.len() < longest) {
             summary.extend([separator, &it.subject]);
             separator = ", ";
         }

@@ -15,7 +15,8 @@ pub struct WebhookError {
 }
 
 impl WebhookError {
-    pub(crate) fn new(at: impl Into<String>, message: impl Into<String>) -> Self {
+    /// The field at this path is wrong.
+    pub fn new(at: impl Into<String>, message: impl Into<String>) -> Self {
         Self {
             at: at.into(),
             message: message.into(),

@@ -6,9 +6,9 @@
 //!
 //! ```text
 //! let due = alarms.step(&open, &options, now);      // the conditions that the webhook wants
-//! for Digest { message, covers } in Digest::of(due, sender.room(&webhook)) {
-//!     let delivery = match sender.send(&webhook, &message).await { Ok(()) => Delivered, Err(error) => error.delivery() };
-//!     for message in covers { alarms.record(&message, delivery, now); }
+//! for digest in sender.digests(&webhook, due).await {
+//!     let delivery = match sender.deliver(&webhook, &digest).await { Ok(()) => Delivered, Err(error) => error.delivery() };
+//!     for message in digest.covers { alarms.record(&message, delivery, now); }
 //! }
 //! // store `alarms`, so that the next leader continues from here
 //! ```
@@ -18,16 +18,20 @@
 //! * `digest`, `pace`: few messages of many, and how many a service takes.
 //! * `body`, `sign` → `sender` → `answer`: builds a message in the format of its service, sends it, and reads
 //!   the answer. `mask` removes secrets from the answer.
+//! * `binding` → `notifiers` → `notifier`: the same for a webhook with a plugin, which does these three things itself.
 
 #![forbid(unsafe_code)]
 
 mod alarms;
 mod answer;
+mod binding;
 mod body;
 mod digest;
 mod error;
 mod mask;
 mod message;
+mod notifier;
+mod notifiers;
 mod pace;
 mod sender;
 mod sign;
@@ -35,9 +39,11 @@ mod template;
 mod webhook;
 
 pub use alarms::{AlarmOptions, Alarms, Delivery};
+pub use binding::NotifierBinding;
 pub use digest::Digest;
 pub use error::WebhookError;
 pub use message::{Condition, Message, MessageState};
+pub use notifier::BoundNotifier;
 pub use sender::{SendError, SendOptions, Sender};
 pub use template::Template;
 pub use webhook::{Webhook, WebhookFormat, WebhookSpec, WebhookView};

@@ -1,7 +1,7 @@
 //! How many messages a chat service takes. DingTalk silences a robot for ten minutes once it has sent too many.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use secrecy::ExposeSecret as _;
@@ -9,48 +9,107 @@ use sha2::{Digest as _, Sha256};
 
 use crate::webhook::{Webhook, WebhookFormat};
 
-/// So many messages at once, and then one in each such time; none if there is no limit. It stays below the
-/// service's limit, with room for the first messages of a new leader.
-fn limit(format: WebhookFormat) -> Option<(u32, Duration)> {
-    match format {
-        WebhookFormat::Generic => None,
-        // One a second.
-        WebhookFormat::Slack => Some((1, Duration::from_secs(1))),
-        // 20 a minute.
-        WebhookFormat::Dingtalk => Some((5, Duration::from_secs(6))),
-        // 5 a second, and 100 a minute.
-        WebhookFormat::Feishu => Some((3, Duration::from_secs(1))),
+/// A service that asks for a longer pause is asked again after this one.
+const LONGEST_PAUSE: Duration = Duration::from_secs(3_600);
+
+/// How fast messages go to one robot.
+#[derive(Clone, Copy)]
+pub(crate) struct Pace {
+    /// A hash of what identifies the robot, such as its URL, which webhooks may share.
+    pub(crate) robot: [u8; 32],
+    /// So many messages at once, and then one in each such time; none if there is no limit.
+    pub(crate) limit: Option<(u32, Duration)>,
+}
+
+impl Pace {
+    /// That of a webhook with a URL. It stays below the service's limit, with room for the first messages of a new
+    /// leader.
+    pub(crate) fn of(webhook: &Webhook) -> Self {
+        let limit = match webhook.format {
+            WebhookFormat::Generic => None,
+            // One a second.
+            WebhookFormat::Slack => Some((1, Duration::from_secs(1))),
+            // 20 a minute.
+            WebhookFormat::Dingtalk => Some((5, Duration::from_secs(6))),
+            // 5 a second, and 100 a minute.
+            WebhookFormat::Feishu => Some((3, Duration::from_secs(1))),
+        };
+        let robot = Sha256::digest(webhook.url().expose_secret()).into();
+        Self { robot, limit }
     }
 }
 
-/// When each robot has all of its room again. It is known by the hash of its URL, which webhooks may share.
+/// A moment for each robot. Those that have passed are dropped.
+type Moments = HashMap<[u8; 32], Instant>;
+
+/// What each robot has had lately.
 #[derive(Default)]
-pub(crate) struct RateLimiter(Mutex<HashMap<[u8; 32], Instant>>);
+pub(crate) struct RateLimiter {
+    /// When each has all of its room again.
+    rested: Mutex<Moments>,
+    /// Until when each has asked to get nothing.
+    paused: Mutex<Moments>,
+}
 
 impl RateLimiter {
     /// How many messages may be sent now; none if there is no limit.
-    pub(crate) fn room(&self, webhook: &Webhook, now: Instant) -> Option<usize> {
-        let (burst, spacing) = limit(webhook.format)?;
-        let robots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let rested = robots.get(&robot(webhook)).unwrap_or(&now);
-        let missing = rested.saturating_duration_since(now);
+    pub(crate) fn room(&self, pace: &Pace, now: Instant) -> Option<usize> {
+        if !self.pause_left(pace, now).is_zero() {
+            return Some(0);
+        }
+        let (burst, spacing) = pace.limit?;
+        let missing = left(&self.rested, pace, now);
         let free = (1..=burst).filter(|it| missing <= spacing * (burst - it));
         Some(free.count())
     }
 
     /// Counts a message, and returns how long it has to wait.
-    pub(crate) fn take(&self, webhook: &Webhook, now: Instant) -> Duration {
-        let Some((burst, spacing)) = limit(webhook.format) else {
+    pub(crate) fn take(&self, pace: &Pace, now: Instant) -> Duration {
+        let Some((burst, spacing)) = pace.limit else {
             return Duration::ZERO;
         };
-        let mut robots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        robots.retain(|_, rested| *rested > now);
-        let rested = robots.entry(robot(webhook)).or_insert(now);
+        let mut robots = coming(&self.rested, now);
+        let rested = robots.entry(pace.robot).or_insert(now);
         *rested += spacing;
         (*rested - now).saturating_sub(spacing * burst)
     }
+
+    /// Leaves a robot no room for this long.
+    pub(crate) fn pause(&self, pace: &Pace, now: Instant, pause: Duration) {
+        coming(&self.paused, now).insert(pace.robot, now + pause.min(LONGEST_PAUSE));
+    }
+
+    /// What is left of the pause that a robot has asked for.
+    pub(crate) fn pause_left(&self, pace: &Pace, now: Instant) -> Duration {
+        left(&self.paused, pace, now)
+    }
 }
 
-fn robot(webhook: &Webhook) -> [u8; 32] {
-    Sha256::digest(webhook.url().expose_secret()).into()
+fn coming(moments: &Mutex<Moments>, now: Instant) -> MutexGuard<'_, Moments> {
+    let mut moments = moments.lock().unwrap_or_else(PoisonError::into_inner);
+    moments.retain(|_, moment| *moment > now);
+    moments
+}
+
+fn left(moments: &Mutex<Moments>, pace: &Pace, now: Instant) -> Duration {
+    let moment = coming(moments, now).get(&pace.robot).copied();
+    moment.unwrap_or(now) - now
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_robot_that_asks_for_a_pause_gets_nothing_until_it_is_over() {
+        let [asking, other] = [1, 2].map(|byte| Pace {
+            robot: [byte; 32],
+            limit: None,
+        });
+        let (limiter, now) = (RateLimiter::default(), Instant::now());
+        limiter.pause(&asking, now, Duration::from_secs(60));
+        let room = |pace, second| limiter.room(pace, now + Duration::from_secs(second));
+        assert_eq!([room(&asking, 59), room(&other, 59)], [Some(0), None]);
+        assert_eq!(room(&asking, 60), None);
+    }
 }

@@ -6,6 +6,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use ipnet::IpNet;
 use portolan_outbound::{Outbound, Reach, SetupError, why};
+use portolan_sandbox::notify::NotifyError;
+use portolan_sandbox::{Plugin, Plugins};
 use portolan_types::now_ms;
 use rand::Rng as _;
 use reqwest::header::{HeaderMap, RETRY_AFTER};
@@ -15,9 +17,13 @@ use serde::{Deserialize, Serialize};
 use crate::alarms::Delivery;
 use crate::answer::{Rejection, judge};
 use crate::body::{Prepared, prepare};
+use crate::digest::Digest;
+use crate::error::WebhookError;
 use crate::mask::masked;
 use crate::message::Message;
-use crate::pace::RateLimiter;
+use crate::notifier::BoundNotifier;
+use crate::notifiers::Notifiers;
+use crate::pace::{Pace, RateLimiter};
 use crate::webhook::Webhook;
 
 /// How many bytes of an answer are read.
@@ -96,6 +102,7 @@ impl SendError {
 #[derive(Clone)]
 pub struct Sender {
     inner: Arc<Inner>,
+    notifiers: Arc<Notifiers>,
 }
 
 struct Inner {
@@ -144,22 +151,90 @@ impl Sender {
         };
         Ok(Self {
             inner: Arc::new(inner),
+            notifiers: Arc::default(),
         })
     }
 
-    /// How many messages the webhook's service takes now; none if it has no limit. Further ones wait.
-    pub fn room(&self, webhook: &Webhook) -> Option<usize> {
-        self.inner.pace.room(webhook, Instant::now())
+    /// The same, for webhooks that may have one of these plugins.
+    #[must_use]
+    pub fn with_plugins(self, plugins: Plugins) -> Self {
+        let notifiers = Arc::new(Notifiers::new(plugins));
+        Self { notifiers, ..self }
+    }
+
+    /// The plugins that webhooks may have.
+    pub fn plugins(&self) -> Option<&Plugins> {
+        self.notifiers.plugins.as_ref()
+    }
+
+    /// Checks that a webhook fits its plugin, if it has one: the version that runs, or else `version`. Sends nothing.
+    pub async fn check(
+        &self,
+        webhook: &Webhook,
+        version: Option<&Plugin>,
+    ) -> Result<(), WebhookError> {
+        let Some(binding) = webhook.binding() else {
+            return Ok(());
+        };
+        let plugin = match version {
+            Some(version) => version.clone(),
+            None => self.notifiers.plugin(&binding.plugin).await?,
+        };
+        BoundNotifier::new(&plugin, webhook.name(), binding)
+            .await
+            .map(drop)
+    }
+
+    /// Forgets the plugins' state for all other webhooks.
+    pub fn keep_only(&self, webhooks: &[Webhook]) {
+        let with_plugins = || webhooks.iter().filter(|it| it.binding().is_some());
+        self.notifiers
+            .retain(|name| with_plugins().any(|it| it.name() == name));
+    }
+
+    /// The messages for the alarms that are due, as many as the webhook's service takes now. Further alarms wait.
+    pub async fn digests(&self, webhook: &Webhook, due: Vec<Message>) -> Vec<Digest> {
+        if due.is_empty() {
+            return Vec::new();
+        }
+        let room = |pace| self.inner.pace.room(&pace, Instant::now());
+        match self.notifier(webhook).await {
+            Ok(None) => Digest::of(due, room(Pace::of(webhook))),
+            Ok(Some(notifier)) => notifier.digests(due, room(notifier.pace).unwrap_or(usize::MAX)),
+            // Its delivery fails with the reason. If the plugin is there by then, any service takes this message.
+            Err(_) => Vec::from_iter(due.into_iter().take(1).map(Digest::alone)),
+        }
+    }
+
+    /// Sends the message for one alarm, as [`Sender::deliver`] does.
+    pub async fn send(&self, webhook: &Webhook, message: &Message) -> Result<(), SendError> {
+        self.deliver(webhook, &Digest::alone(message.clone())).await
     }
 
     /// Sends a message to a webhook, with several attempts after temporary errors. This can take `attempts`
     /// times the timeout, plus the pauses. Drop the future to stop.
-    pub async fn send(&self, webhook: &Webhook, message: &Message) -> Result<(), SendError> {
+    pub async fn deliver(&self, webhook: &Webhook, digest: &Digest) -> Result<(), SendError> {
         let inner = &self.inner;
+        let notifier = self
+            .notifier(webhook)
+            .await
+            .map_err(|error| SendError::Refused {
+                webhook: webhook.name().to_owned(),
+                reason: error.to_string(),
+            })?;
+        let pace = notifier
+            .as_ref()
+            .map_or_else(|| Pace::of(webhook), |it| it.pace);
         let mut may_have_arrived = false;
         for attempt in 1.. {
-            tokio::time::sleep(inner.pace.take(webhook, Instant::now())).await;
-            let Err(miss) = inner.try_once(webhook, message).await else {
+            let tried = match &notifier {
+                Some(notifier) => inner.try_plugin(notifier, webhook, digest).await,
+                None => {
+                    tokio::time::sleep(inner.pace.take(&pace, Instant::now())).await;
+                    inner.try_once(webhook, &digest.message).await
+                }
+            };
+            let Err(miss) = tried else {
                 return Ok(());
             };
             may_have_arrived |= miss.may_have_arrived;
@@ -188,9 +263,51 @@ impl Sender {
         }
         Ok(())
     }
+
+    async fn notifier(
+        &self,
+        webhook: &Webhook,
+    ) -> Result<Option<Arc<BoundNotifier>>, WebhookError> {
+        match webhook.binding() {
+            Some(binding) => self
+                .notifiers
+                .bound(webhook.name(), binding)
+                .await
+                .map(Some),
+            None => Ok(None),
+        }
+    }
 }
 
 impl Inner {
+    /// A pause that the service asks for holds for all its messages, and not only for this one.
+    async fn try_plugin(
+        &self,
+        notifier: &BoundNotifier,
+        webhook: &Webhook,
+        digest: &Digest,
+    ) -> Result<(), AttemptError> {
+        let left = self.pace.pause_left(&notifier.pace, Instant::now());
+        if !left.is_zero() {
+            return Err(AttemptError::from(NotifyError::Throttled {
+                message: format!(
+                    "it has asked for a pause, which ends in {} s",
+                    left.as_secs() + 1
+                ),
+                retry_after: Some(left),
+            }));
+        }
+        tokio::time::sleep(self.pace.take(&notifier.pace, Instant::now())).await;
+        let tried = notifier
+            .deliver(webhook, digest)
+            .await
+            .map_err(AttemptError::from);
+        if let Some(pause) = tried.as_ref().err().and_then(|it| it.retry_after) {
+            self.pace.pause(&notifier.pace, Instant::now(), pause);
+        }
+        tried
+    }
+
     async fn try_once(&self, webhook: &Webhook, message: &Message) -> Result<(), AttemptError> {
         // Each attempt gets a new signature, because a signature is valid only for a short time.
         let prepared = prepare(webhook, message, now_ms());
@@ -234,6 +351,28 @@ impl AttemptError {
             may_have_arrived: !error.is_connect(),
             rejection: Rejection::Transient(why(error, timeout)),
             retry_after: None,
+        }
+    }
+}
+
+impl From<NotifyError> for AttemptError {
+    fn from(error: NotifyError) -> Self {
+        use Rejection::{Permanent, Transient};
+        let (rejection, retry_after, may_have_arrived) = match error {
+            NotifyError::Permanent(reason) => (Permanent(reason), None, false),
+            NotifyError::Transient(reason) => (Transient(reason), None, false),
+            NotifyError::Throttled {
+                message,
+                retry_after,
+            } => (Transient(message), retry_after, false),
+            NotifyError::UnknownOutcome(reason) => (Transient(reason), None, true),
+            // The same message would most likely crash it again, or take another whole deadline.
+            NotifyError::Ended(reason) => (Permanent(reason), None, true),
+        };
+        Self {
+            rejection,
+            retry_after,
+            may_have_arrived,
         }
     }
 }

@@ -33,6 +33,14 @@ impl Default for Template {
 }
 
 impl Template {
+    /// The text of a template that is one, or else the default text.
+    pub(crate) fn text_of(template: Option<&Self>) -> &str {
+        match template {
+            Some(Self::Text(text)) => text,
+            _ => DEFAULT,
+        }
+    }
+
     /// Checks the placeholders. The error is the path within the template, and a sentence.
     pub(crate) fn check(&self) -> Result<(), (String, String)> {
         match self {

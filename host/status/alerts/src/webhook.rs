@@ -1,21 +1,23 @@
 //! A webhook as operators configure and see it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use portolan_address::is_global;
+use portolan_sandbox::HostGrant;
 use portolan_types::Objects;
 use schemars::JsonSchema;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value};
 use url::{Host, Url};
 
+use crate::binding::{self, NotifierBinding};
 use crate::error::WebhookError;
 use crate::template::Template;
 
 /// Stands for a secret in answers. In a request it means "keep the stored secret".
-const SET: &str = "set";
+pub(crate) const SET: &str = "set";
 const MAX_NAME: usize = 63;
 
 /// The kind of service that a webhook belongs to.
@@ -41,6 +43,12 @@ pub enum WebhookFormat {
 /// {"url": "https://oapi.dingtalk.com/robot/send?access_token=…", "format": "dingtalk",
 ///  "secret": "SEC…", "template": "{summary} ({state})", "kinds": ["site-down"]}
 /// ```
+///
+/// In place of a URL and a format, it may have a plugin:
+///
+/// ```json
+/// {"plugin": "wecom", "credentials": {"key": "…"}, "hosts": ["qyapi.weixin.qq.com"]}
+/// ```
 #[derive(Clone)]
 pub struct Webhook {
     name: String,
@@ -50,6 +58,7 @@ pub struct Webhook {
     secret: Option<SecretString>,
     kinds: BTreeSet<String>,
     pub(crate) allow_private: bool,
+    binding: Option<NotifierBinding>,
 }
 
 /// A webhook without its secrets, for answers. It can be sent back as a request.
@@ -57,9 +66,9 @@ pub struct Webhook {
 pub struct WebhookView {
     /// Its name.
     pub name: String,
-    /// The URL, with the word `set` in place of everything after the scheme, host and port.
+    /// The URL, with the word `set` in place of everything after the scheme, host and port. Empty with a plugin.
     pub url: String,
-    /// The service.
+    /// The service, unless it has a plugin.
     pub format: WebhookFormat,
     /// The operator's template, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,6 +80,18 @@ pub struct WebhookView {
     pub kinds: BTreeSet<String>,
     /// Whether its host may have a private address.
     pub allow_private: bool,
+    /// The notifier that delivers its messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plugin: Option<String>,
+    /// The plugin's settings.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub settings: Map<String, Value>,
+    /// The word `set` for each of the plugin's credentials.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub credentials: BTreeMap<String, String>,
+    /// The hosts that the plugin may reach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<HostGrant>,
 }
 
 /// A webhook, as a request gives it.
@@ -79,8 +100,9 @@ pub struct WebhookView {
 pub struct WebhookSpec {
     #[serde(default)]
     name: Option<String>,
-    #[schemars(with = "String")]
-    url: SecretString,
+    #[serde(default)]
+    #[schemars(with = "Option<String>")]
+    url: Option<SecretString>,
     #[serde(default)]
     format: WebhookFormat,
     #[serde(default)]
@@ -92,6 +114,49 @@ pub struct WebhookSpec {
     kinds: BTreeSet<String>,
     #[serde(default)]
     allow_private: bool,
+    /// A notifier, in place of `url` and `format`.
+    #[serde(default)]
+    plugin: Option<String>,
+    /// The plugin's settings.
+    #[serde(default)]
+    settings: Map<String, Value>,
+    /// By the names that the plugin declares. The word `set` keeps a stored one.
+    #[serde(default)]
+    #[schemars(with = "BTreeMap<String, String>")]
+    credentials: BTreeMap<String, SecretString>,
+    /// The hosts that the plugin may reach. Granting one needs the right to write `plugins`.
+    #[serde(default)]
+    hosts: Vec<HostGrant>,
+}
+
+impl WebhookSpec {
+    /// Refuses the fields that belong to the other way of sending.
+    fn check_fields(&self) -> Result<(), WebhookError> {
+        let (given, message): (&[_], _) = match self.plugin {
+            Some(_) => (
+                &[
+                    ("url", self.url.is_some()),
+                    ("format", self.format != WebhookFormat::Generic),
+                    ("secret", self.secret.is_some()),
+                    ("allow_private", self.allow_private),
+                ],
+                "does not go with a plugin, which has settings, credentials and hosts instead; leave it out",
+            ),
+            None => (
+                &[
+                    ("plugin", !self.settings.is_empty()),
+                    ("plugin", !self.credentials.is_empty()),
+                    ("plugin", !self.hosts.is_empty()),
+                    ("url", self.url.is_none()),
+                ],
+                "is missing; a webhook has a url, or a plugin with settings, credentials and hosts",
+            ),
+        };
+        match given.iter().find(|(_, is_wrong)| *is_wrong) {
+            Some((field, _)) => Err(WebhookError::new(*field, message)),
+            None => Ok(()),
+        }
+    }
 }
 
 impl Webhook {
@@ -103,14 +168,23 @@ impl Webhook {
         existing: Option<&Webhook>,
     ) -> Result<Self, WebhookError> {
         Self::read(name, body, |spec| {
-            spec.url = kept_url(&spec.url, existing)?;
+            if let Some(plugin) = &spec.plugin {
+                let existing = existing.and_then(Webhook::binding);
+                return binding::unmask(&mut spec.credentials, plugin, existing);
+            }
+            let existing = existing.filter(|it| it.binding.is_none());
+            spec.url = spec
+                .url
+                .as_ref()
+                .map(|url| kept_url(url, existing))
+                .transpose()?;
             spec.secret = kept_secret(spec.secret.take(), existing)?;
             Ok(())
         })
     }
 
-    /// Reads a stored webhook: the JSON of its [`Webhook::view`], with the decrypted [`Webhook::url`] and
-    /// [`Webhook::secret`]. Nothing in it is masked, whatever it looks like.
+    /// Reads a stored webhook: the JSON of its [`Webhook::view`], with the decrypted [`Webhook::url`],
+    /// [`Webhook::secret`] and credentials. Nothing in it is masked, whatever it looks like.
     pub fn stored(name: &str, document: Value) -> Result<Self, WebhookError> {
         Self::read(name, document, |_| Ok(()))
     }
@@ -125,15 +199,24 @@ impl Webhook {
         if spec.name.as_ref().is_some_and(|given| given != name) {
             return Err(WebhookError::new("name", format!("the path says {name}")));
         }
+        // As the view of a webhook with a plugin has it.
+        spec.url.take_if(|url| url.expose_secret().is_empty());
+        spec.check_fields()?;
         unmask(&mut spec)?;
         let webhook = Self {
             name: name.to_owned(),
-            url: spec.url,
+            url: spec.url.unwrap_or_default(),
             format: spec.format,
             template: spec.template,
             secret: spec.secret,
             kinds: spec.kinds,
             allow_private: spec.allow_private,
+            binding: spec.plugin.map(|plugin| NotifierBinding {
+                plugin,
+                settings: spec.settings,
+                credentials: spec.credentials,
+                hosts: spec.hosts,
+            }),
         };
         webhook.check()?;
         Ok(webhook)
@@ -157,14 +240,23 @@ impl Webhook {
 
     /// The webhook without its secrets.
     pub fn view(&self) -> WebhookView {
+        let binding = self.binding.clone().unwrap_or_default();
+        let credentials = binding.credentials.into_keys();
         WebhookView {
             name: self.name.clone(),
-            url: masked(self.url.expose_secret()),
+            url: match self.binding {
+                Some(_) => String::new(),
+                None => masked(self.url.expose_secret()),
+            },
             format: self.format,
             template: self.template.clone(),
             secret: self.secret.as_ref().map(|_| SET.to_owned()),
             kinds: self.kinds.clone(),
             allow_private: self.allow_private,
+            plugin: self.binding.is_some().then_some(binding.plugin),
+            settings: binding.settings,
+            credentials: credentials.map(|name| (name, SET.to_owned())).collect(),
+            hosts: binding.hosts,
         }
     }
 
@@ -173,7 +265,7 @@ impl Webhook {
         &self.name
     }
 
-    /// The full URL.
+    /// The full URL; empty if it has a plugin.
     pub fn url(&self) -> &SecretString {
         &self.url
     }
@@ -183,9 +275,21 @@ impl Webhook {
         self.secret.as_ref()
     }
 
+    /// Its plugin, if it has one.
+    pub fn binding(&self) -> Option<&NotifierBinding> {
+        self.binding.as_ref()
+    }
+
     fn check(&self) -> Result<(), WebhookError> {
-        check_url(self.url.expose_secret(), self.allow_private)
-            .map_err(|message| WebhookError::new("url", message))?;
+        match (&self.binding, &self.template) {
+            (Some(_), Some(Template::Body(_))) => {
+                let message = "must be a text, because the plugin makes the body";
+                return Err(WebhookError::new("template", message));
+            }
+            (Some(binding), _) => binding.check()?,
+            (None, _) => check_url(self.url.expose_secret(), self.allow_private)
+                .map_err(|message| WebhookError::new("url", message))?,
+        }
         if let Some(template) = &self.template {
             template
                 .check()

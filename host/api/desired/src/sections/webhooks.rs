@@ -1,12 +1,13 @@
 //! Webhooks.
 
+use portolan_access::Scope;
 use portolan_alerts::{WebhookSpec, WebhookView};
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::InvalidField;
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
-use crate::fields::{Fields, parse_with, refuse_name, without};
+use crate::fields::{Fields, parse_with, refuse_name, sort, without};
 use crate::schema::{entry_schema, secret, secret_url};
 use crate::section::{Entries, Entry, EntryChange, SET, Section, SectionFuture, SectionInfo};
 use crate::state::Context;
@@ -14,17 +15,28 @@ use crate::state::Context;
 pub(super) struct Webhooks;
 
 static INFO: SectionInfo = SectionInfo {
-    secrets: &["url", "secret"],
+    secrets: &["url", "secret", "credentials"],
     ..SectionInfo::new("webhooks", "webhook")
 };
 
 fn defaults(name: &str) -> Value {
-    json!({"name": name, "format": "generic", "kinds": [], "allow_private": false})
+    json!({"name": name, "url": "", "format": "generic", "kinds": [], "allow_private": false})
 }
 
 fn normal(view: &WebhookView) -> Fields {
     let mut fields = without(view, &defaults(&view.name));
-    fields.insert("url".into(), SET.into());
+    if let Some(url) = fields.get_mut("url") {
+        *url = SET.into();
+    }
+    let hosts = fields.get_mut("hosts").and_then(Value::as_array_mut);
+    for host in hosts
+        .into_iter()
+        .flatten()
+        .filter(|it| it["private"] == false)
+    {
+        *host = host["url"].take();
+    }
+    sort(fields.get_mut("hosts"));
     fields
 }
 
@@ -37,6 +49,8 @@ impl Section for Webhooks {
         let mut schema = entry_schema::<WebhookSpec>(generator, &["name"]);
         schema["properties"]["url"] = secret_url("Where the messages go.");
         schema["properties"]["secret"] = secret();
+        schema["properties"]["credentials"]["additionalProperties"] = secret();
+        schema["x-plugin"] = "plugin".into();
         schema
     }
 
@@ -47,13 +61,29 @@ impl Section for Webhooks {
         Ok(normal(&parse_with(given, &defaults(name))?))
     }
 
+    /// The hosts of a plugin are grants.
+    fn also_needs(&self, change: &EntryChange) -> Option<(Scope, &'static str)> {
+        let granted = change.before.iter().flat_map(|it| it.list("hosts"));
+        let wanted = change.after.as_ref()?.list("hosts");
+        let is_granted = |host| granted.clone().any(|it| it == host);
+        (!wanted.iter().all(is_granted)).then_some((Scope::Plugins, "hosts"))
+    }
+
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
         Box::pin(async move {
             let (webhooks, mut entries) = (context.state.monitor.webhooks(), Entries::new());
             for webhook in webhooks.load_all(Stale).await? {
                 let (view, revision) = webhooks.get(webhook.name()).await?;
                 let mut entry = Entry::stored(&INFO, normal(&view), Some(revision));
-                entry.secrets.insert("url".into(), webhook.url().clone());
+                match webhook.binding() {
+                    Some(binding) => {
+                        let credentials = binding.credentials.clone().into_iter();
+                        let by_path =
+                            credentials.map(|(name, it)| (format!("credentials.{name}"), it));
+                        entry.secrets.extend(by_path);
+                    }
+                    None => drop(entry.secrets.insert("url".into(), webhook.url().clone())),
+                }
                 if let Some(secret) = webhook.secret() {
                     entry.secrets.insert("secret".into(), secret.clone());
                 }
@@ -71,10 +101,16 @@ impl Section for Webhooks {
         Box::pin(async move {
             let (webhooks, name) = (context.state.monitor.webhooks(), &change.name);
             let expected = change.expected(context);
-            match change.after {
-                Some(_) => drop(webhooks.put(name, change.body(), expected).await?),
-                None => webhooks.delete(name, expected).await?,
-            }
+            let Some(after) = &change.after else {
+                return Ok(webhooks.delete(name, expected).await?);
+            };
+            // The same request may name another version of the plugin.
+            let version = after
+                .text("plugin")
+                .and_then(|it| context.providers.version(it));
+            webhooks
+                .put_for(name, change.body(), expected, version.as_ref())
+                .await?;
             Ok(())
         })
     }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::pace::RateLimiter;
+use crate::pace::{Pace, RateLimiter};
 use crate::{AlarmOptions, Alarms, Condition, Delivery, Digest, MessageState, Webhook};
 
 /// For ten minutes 500 zones fail, and every two seconds one more condition of each of four kinds begins.
@@ -30,14 +30,14 @@ fn every_alarm_of_a_storm_is_told_within_the_limits_of_the_service() {
     ];
     for (format, limits) in limits {
         let webhook = json!({"url": "https://chat.example.com/hook", "format": format});
-        let webhook = Webhook::parse("ops", webhook, None).unwrap();
+        let robot = Pace::of(&Webhook::parse("ops", webhook, None).unwrap());
         let (pace, start, mut alarms) = (RateLimiter::default(), Instant::now(), Alarms::default());
         let (mut sent, mut firing, mut resolved) = (Vec::new(), 0, 0);
         for second in (0..120).chain(600..660).step_by(2) {
             let now = start + Duration::from_secs(second);
             let due = alarms.step(&open_at(second), &AlarmOptions::default(), second * 1_000);
-            for digest in Digest::of(due, pace.room(&webhook, now)) {
-                assert_eq!(pace.take(&webhook, now), Duration::ZERO);
+            for digest in Digest::of(due, pace.room(&robot, now)) {
+                assert_eq!(pace.take(&robot, now), Duration::ZERO);
                 assert!(digest.message.condition.summary.len() < 3_500);
                 sent.push(second);
                 match digest.message.state {

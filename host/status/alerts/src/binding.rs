@@ -1,0 +1,156 @@
+//! A webhook's plugin, with its settings, credentials and granted hosts.
+
+use std::collections::BTreeMap;
+
+use portolan_sandbox::{Grants, HostGrant};
+use secrecy::{ExposeSecret as _, SecretString};
+use serde_json::{Map, Value, json};
+use sha2::{Digest as _, Sha256};
+
+use crate::error::WebhookError;
+use crate::webhook::SET;
+
+/// The most credentials, and the most hosts.
+const MAX_ITEMS: usize = 64;
+/// The most bytes of the settings as JSON, and of one credential.
+const MAX_BYTES: usize = 16 << 10;
+
+/// The plugin that delivers a webhook's messages, and what the operator has granted it.
+#[derive(Clone, Default)]
+pub struct NotifierBinding {
+    /// The plugin's name.
+    pub plugin: String,
+    pub(crate) settings: Map<String, Value>,
+    /// By the names in the plugin's manifest.
+    pub credentials: BTreeMap<String, SecretString>,
+    pub(crate) hosts: Vec<HostGrant>,
+}
+
+impl NotifierBinding {
+    /// Checks what does not depend on the plugin's manifest.
+    pub(crate) fn check(&self) -> Result<(), WebhookError> {
+        for (field, count) in [
+            ("credentials", self.credentials.len()),
+            ("hosts", self.hosts.len()),
+        ] {
+            if count > MAX_ITEMS {
+                let message = format!("has more than {MAX_ITEMS} entries");
+                return Err(WebhookError::new(field, message));
+            }
+        }
+        let too_long = |at| WebhookError::new(at, format!("has more than {MAX_BYTES} bytes"));
+        if json!(self.settings).to_string().len() > MAX_BYTES {
+            return Err(too_long("settings".to_owned()));
+        }
+        for (name, value) in &self.credentials {
+            let at = format!("credentials.{name}");
+            match value.expose_secret().len() {
+                0 => return Err(WebhookError::new(at, "is empty; give its value")),
+                1..=MAX_BYTES => {}
+                _ => return Err(too_long(at)),
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn grants(&self, webhook: &str) -> Grants {
+        Grants {
+            binding: webhook.to_owned(),
+            hosts: self.hosts.clone(),
+            credentials: self.credentials.clone(),
+            settings: self.settings.clone().into(),
+            ..Grants::default()
+        }
+    }
+
+    /// A hash of the plugin's name, the credentials and `more`.
+    pub(crate) fn fingerprint(&self, more: &Value) -> [u8; 32] {
+        let mut hash = Sha256::new_with_prefix(json!([self.plugin, more]).to_string());
+        for (name, value) in &self.credentials {
+            hash.update(Sha256::digest(name));
+            hash.update(Sha256::digest(value.expose_secret()));
+        }
+        hash.finalize().into()
+    }
+}
+
+/// Replaces each masked credential with the stored one. A credential that was given for one plugin is not kept for
+/// another.
+pub(crate) fn unmask(
+    credentials: &mut BTreeMap<String, SecretString>,
+    plugin: &str,
+    existing: Option<&NotifierBinding>,
+) -> Result<(), WebhookError> {
+    let existing = existing.filter(|it| it.plugin == plugin);
+    for (name, value) in credentials {
+        if value.expose_secret() != SET {
+            continue;
+        }
+        let stored = existing.and_then(|it| it.credentials.get(name));
+        *value = stored.cloned().ok_or_else(|| {
+            WebhookError::new(
+                format!("credentials.{name}"),
+                "there is none stored for this plugin to keep; give its value",
+            )
+        })?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Webhook;
+
+    fn wecom() -> Value {
+        json!({"plugin": "wecom", "credentials": {"key": "the-k3y"}, "hosts": ["qyapi.weixin.qq.com"]})
+    }
+
+    #[test]
+    fn credentials_are_never_shown_and_are_kept_only_for_their_plugin() {
+        let standing = Webhook::parse("ops", wecom(), None).unwrap();
+        let mut shown = json!(standing.view());
+        assert_eq!(shown["credentials"], json!({"key": "set"}));
+        assert!(!format!("{shown} {standing:?}").contains("k3y"));
+
+        let kept = Webhook::parse("ops", shown.clone(), Some(&standing)).unwrap();
+        let key = &kept.binding().unwrap().credentials["key"];
+        assert_eq!(key.expose_secret(), "the-k3y");
+
+        shown["plugin"] = json!("another");
+        let error = Webhook::parse("ops", shown, Some(&standing)).unwrap_err();
+        assert_eq!(error.at, "credentials.key");
+    }
+
+    #[test]
+    fn a_webhook_has_a_url_or_a_plugin_with_what_belongs_to_it() {
+        let url = json!({"url": "https://hooks.example.com/x"});
+        for (mut body, field, value, at) in [
+            (wecom(), "url", url["url"].clone(), "url"),
+            (wecom(), "format", json!("slack"), "format"),
+            (wecom(), "secret", json!("SECret"), "secret"),
+            (wecom(), "allow_private", json!(true), "allow_private"),
+            (wecom(), "template", json!({"a": 1}), "template"),
+            (wecom(), "hosts", json!(["ftp://a"]), "hosts[0]"),
+            (wecom(), "hosts", json!(vec!["a.example"; 65]), "hosts"),
+            (
+                wecom(),
+                "settings",
+                json!({"a": "a".repeat(MAX_BYTES)}),
+                "settings",
+            ),
+            (
+                wecom(),
+                "credentials",
+                json!({"key": ""}),
+                "credentials.key",
+            ),
+            (url.clone(), "hosts", json!(["a.example"]), "plugin"),
+            (url.clone(), "url", json!(null), "url"),
+        ] {
+            body[field] = value;
+            let error = Webhook::parse("ops", body, None).unwrap_err();
+            assert_eq!(error.at, at, "{error}");
+        }
+    }
+}

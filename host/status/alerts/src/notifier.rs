@@ -1,0 +1,182 @@
+//! A plugin that is bound to a webhook, and the notifications that it gets.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_sandbox::notify::{Alarm, Notification, NotifierPlugin, NotifyError, Service, State};
+use portolan_sandbox::{BindingError, Plugin, PluginKind};
+use serde_json::json;
+
+use crate::binding::NotifierBinding;
+use crate::digest::{Digest, Grouping};
+use crate::error::WebhookError;
+use crate::message::{Message, MessageState};
+use crate::pace::Pace;
+use crate::template::{Renderer, Template};
+use crate::webhook::Webhook;
+
+/// The most alarms that a notification lists. They have to fit into the memory of a plugin.
+const MAX_ALARMS: usize = 500;
+
+/// One version of a plugin, bound to one version of a webhook.
+pub struct BoundNotifier {
+    plugin: NotifierPlugin,
+    service: Service,
+    pub(crate) pace: Pace,
+}
+
+impl BoundNotifier {
+    /// Checks the binding of a webhook against the plugin's manifest, and has the plugin check its settings. Sends
+    /// nothing.
+    pub async fn new(
+        plugin: &Plugin,
+        webhook: &str,
+        binding: &NotifierBinding,
+    ) -> Result<Self, WebhookError> {
+        check_names(plugin, binding)?;
+        let bound = plugin.notifier(Arc::new(binding.grants(webhook)));
+        let bound = bound.map_err(unfit)?;
+        let service = bound.describe().await.map_err(|error| match error {
+            NotifyError::Permanent(reason) => WebhookError::new("settings", reason),
+            other => WebhookError::new("plugin", other.to_string()),
+        })?;
+        let pace = service.pace.as_ref();
+        Ok(Self {
+            pace: Pace {
+                robot: binding.fingerprint(&json!(pace.map_or(webhook, |it| &it.scope))),
+                limit: pace.map(|it| (it.burst, Duration::from_millis(it.interval_ms.into()))),
+            },
+            plugin: bound,
+            service,
+        })
+    }
+
+    /// What the plugin says of its service.
+    pub fn service(&self) -> &Service {
+        &self.service
+    }
+
+    /// The messages for these alarms, at most `room` of them.
+    pub fn digests(&self, due: Vec<Message>, room: usize) -> Vec<Digest> {
+        let grouping = match self.service.grouped {
+            true => Grouping::within(self.max_text_bytes()),
+            false => Grouping::Alone,
+        };
+        Digest::grouped(due, room, grouping)
+    }
+
+    /// One attempt to deliver a message.
+    pub async fn deliver(&self, webhook: &Webhook, digest: &Digest) -> Result<(), NotifyError> {
+        let notification = notification(webhook, digest, self.max_text_bytes());
+        self.plugin.deliver(notification).await
+    }
+
+    fn max_text_bytes(&self) -> usize {
+        let bytes = self.service.max_text_bytes;
+        bytes.map_or(usize::MAX, |it| it as usize)
+    }
+}
+
+/// Refuses a plugin of another kind, and a credential that it does not know, which is most likely misspelt.
+fn check_names(plugin: &Plugin, binding: &NotifierBinding) -> Result<(), WebhookError> {
+    let name = &binding.plugin;
+    if plugin.kind() != PluginKind::Notifier {
+        let message = format!("{name} is a {}, and not a notifier", plugin.kind());
+        return Err(WebhookError::new("plugin", message));
+    }
+    let asks = plugin.manifest().credentials.iter();
+    let known = Vec::from_iter(asks.filter(|it| it.token.is_none()).map(|it| &*it.name));
+    let mut given = binding.credentials.keys();
+    let Some(unknown) = given.find(|it| !known.contains(&it.as_str())) else {
+        return Ok(());
+    };
+    let message = match known[..] {
+        [] => format!("the plugin {name} takes no credentials"),
+        _ => format!("the plugin {name} takes only {}", known.join(", ")),
+    };
+    Err(WebhookError::new(format!("credentials.{unknown}"), message))
+}
+
+fn unfit(error: BindingError) -> WebhookError {
+    match &error {
+        BindingError::Settings { path, reason } => {
+            WebhookError::new(format!("settings{}", path.trim().replace('/', ".")), reason)
+        }
+        BindingError::MissingCredential { name, .. } => {
+            WebhookError::new(format!("credentials.{name}"), error.to_string())
+        }
+    }
+}
+
+fn notification(webhook: &Webhook, digest: &Digest, max_text_bytes: usize) -> Notification {
+    let Digest { message, covers } = digest;
+    let renderer = Renderer {
+        message,
+        escape: str::to_owned,
+    };
+    let mut text = renderer.text(Template::text_of(webhook.template.as_ref()));
+    if text.len() > max_text_bytes {
+        text.truncate(text.floor_char_boundary(max_text_bytes - '…'.len_utf8()));
+        text.push('…');
+    }
+    let alarms = covers.iter().take(MAX_ALARMS).map(|it| Alarm {
+        subject: it.condition.subject.clone(),
+        summary: it.condition.summary.clone(),
+        since_ms: it.condition.since_ms,
+        labels: Vec::new(),
+    });
+    Notification {
+        webhook: webhook.name().to_owned(),
+        state: match message.state {
+            MessageState::Firing => State::Firing,
+            MessageState::Resolved => State::Resolved,
+        },
+        kind: message.condition.kind.clone(),
+        alarms: alarms.collect(),
+        omitted: u32::try_from(covers.len().saturating_sub(MAX_ALARMS)).unwrap_or(u32::MAX),
+        text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Condition;
+
+    fn sent(count: usize, summary: &str, max_text_bytes: usize) -> Notification {
+        let alarm = |number| Message {
+            state: MessageState::Firing,
+            condition: Condition {
+                kind: "site-down".into(),
+                subject: format!("site-{number}"),
+                summary: summary.into(),
+                since_ms: 1,
+            },
+        };
+        let webhook = Webhook::parse("ops", json!({"plugin": "chat"}), None).unwrap();
+        let due = (0..count).map(alarm).collect();
+        let digests = Digest::grouped(due, 1, Grouping::within(max_text_bytes));
+        notification(&webhook, &digests[0], max_text_bytes)
+    }
+
+    #[test]
+    fn a_storm_fits_the_service_and_says_what_is_left_out() {
+        let storm = sent(600, "上海不可达", 2_048);
+        assert_eq!((storm.alarms.len(), storm.omitted), (500, 100));
+        assert!(storm.text.len() <= 2_048);
+        assert!(storm.text.contains("(600 alarms)"), "{}", storm.text);
+        assert!(
+            storm.text.ends_with("(since 1970-01-01T00:00:00Z)"),
+            "{}",
+            storm.text
+        );
+    }
+
+    #[test]
+    fn a_long_text_is_cut_between_characters() {
+        for limit in 64..68 {
+            let text = sent(1, &"海".repeat(100), limit).text;
+            assert!(text.len() <= limit && text.ends_with("海…"), "{text}");
+        }
+    }
+}
