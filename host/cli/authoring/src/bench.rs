@@ -48,6 +48,12 @@ impl Bench {
                 let provider = plugin.dns(grants);
                 median(CALLS, async || provider.describe().await).await
             }
+            (PluginKind::Notifier, None) => {
+                let unfit = |error| AuthorError::Argument(format!("{error}; see --setting"));
+                let notifier = plugin.notifier(grants).map_err(unfit)?;
+                let call = median(CALLS, async || notifier.describe().await).await;
+                Ok(call.map_err(|error| AuthorError::Argument(error.to_string()))?)
+            }
             (PluginKind::MigrationPolicy, None) => {
                 let policy = plugin.policy(BINDING);
                 median(CALLS, async || policy.describe().await).await

@@ -4,11 +4,13 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use portolan_dns::{DnsProvider, DomainName, ProviderError, ZoneName, all_zones, observe, suite};
+use portolan_sandbox::PluginKind;
 use portolan_sandbox::migration::{Budget, MigrationPolicy};
 use serde_json::{Value, json};
 
 use crate::account::{AccountFlags, TapeFlags, cache_dir, sandbox};
 use crate::error::{AuthorError, BINDING};
+use crate::notifier;
 use crate::output::Output;
 use crate::recording::read_json;
 
@@ -47,6 +49,8 @@ enum Function {
     Read,
     /// The plan of a policy, checked as the daemon checks it
     Propose,
+    /// A test message, sent by a notifier
+    Deliver,
 }
 
 /// The items of a result, each for people and as JSON.
@@ -73,6 +77,11 @@ impl Run {
                 account
                     .with_provider(&sandbox, tape, async |it| read(it, &zone?, name).await)
                     .await?
+            }
+            Function::Deliver => {
+                notifier::deliver(account, &sandbox, tape).await?;
+                let text = "the service has accepted a test message".to_owned();
+                return Ok(self.output.choose(text, &json!({"delivered": true})));
             }
             Function::Propose => {
                 let plugin = account.load(&sandbox).await?;
@@ -152,9 +161,9 @@ pub struct Test {
     account: AccountFlags,
     #[command(flatten)]
     tape: TapeFlags,
-    /// A zone that is not in use. The suite writes at its apex and at the names suite-…, and deletes that again
+    /// For a provider, a zone that is not in use. The suite writes at its apex and at the names suite-…, and deletes that again
     #[arg(long, value_parser = ZoneName::parse)]
-    zone: ZoneName,
+    zone: Option<ZoneName>,
     #[command(flatten)]
     output: Output,
 }
@@ -162,14 +171,24 @@ pub struct Test {
 impl Test {
     pub(crate) async fn run(self) -> Result<String, AuthorError> {
         let sandbox = sandbox(cache_dir())?;
-        let report = self
-            .account
-            .with_provider(&sandbox, self.tape, async |provider| {
-                suite::run_live(provider, &self.zone)
-                    .await
-                    .map_err(AuthorError::Suite)
-            });
-        let refused = report.await?.refused;
+        let (account, tape) = (self.account, self.tape);
+        let refused = match (account.load(&sandbox).await?.kind(), self.zone) {
+            (PluginKind::Notifier, _) => {
+                notifier::test(account, &sandbox, tape).await?;
+                Vec::new()
+            }
+            (_, Some(zone)) => {
+                let report = account.with_provider(&sandbox, tape, async |provider| {
+                    let report = suite::run_live(provider, &zone).await;
+                    report.map_err(AuthorError::Suite)
+                });
+                report.await?.refused
+            }
+            (_, None) => {
+                let reason = "name a zone that the suite may change with --zone";
+                return Err(AuthorError::Argument(reason.to_owned()));
+            }
+        };
         let mut text = "the plugin passes the conformance suite".to_owned();
         text.extend(refused.iter().map(|it| format!("\nit refuses {it}")));
         Ok(self

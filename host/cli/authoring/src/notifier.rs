@@ -1,0 +1,210 @@
+//! `portolan plugin run` and `test` for notifiers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_alerts::{BoundNotifier, Condition, Digest, Message, MessageState, Webhook};
+use portolan_dns::UnsealedBinding;
+use portolan_dns::suite::Broken;
+use portolan_sandbox::notify::NotifyError;
+use portolan_sandbox::{Exchange, Plugin, Sandbox, Tape};
+use secrecy::ExposeSecret as _;
+use serde_json::{Map, Value, json};
+
+use crate::account::{AccountFlags, TapeFlags, cache_dir, sandbox};
+use crate::error::{AuthorError, BINDING, with_flags};
+
+/// Always the same, so that a recording can be replayed.
+const SINCE_MS: u64 = 1_770_000_000_000;
+/// What breaks a body that is not escaped, and what chat services take for markup. The mentions name nobody.
+const ODD_TEXT: &str = "a test of \"quotes\", a \\, 100% & <b>tags</b>, *stars*, _lines_, [brackets](, {{braces}}, \
+                        <@no-such-user>, 上海 🌏\nand a second line";
+/// More alarms than fit into a message.
+const STORM: usize = 600;
+/// More requests than one delivery makes.
+const REPLIES: usize = 32;
+const RETRY_AFTER: Duration = Duration::from_secs(120);
+
+/// Whether a failure is of the right kind.
+type Expectation = fn(&NotifyError) -> bool;
+
+/// The statuses that any HTTP service or a proxy before it can answer with, and what they must become.
+const FAULTS: [(u16, &str, Expectation); 4] = [
+    (
+        429,
+        "`throttled`, with the time in `retry-after`",
+        |it| matches!(it, NotifyError::Throttled { retry_after: Some(wait), .. } if *wait >= RETRY_AFTER),
+    ),
+    (503, "`transient` or `unknown-outcome`", |it| {
+        matches!(
+            it,
+            NotifyError::Transient(_) | NotifyError::UnknownOutcome(_)
+        )
+    }),
+    (504, "`unknown-outcome`", |it| {
+        matches!(it, NotifyError::UnknownOutcome(_))
+    }),
+    (401, "`permanent`", |it| {
+        matches!(it, NotifyError::Permanent(_))
+    }),
+];
+
+/// A notifier, bound as the daemon binds it to a webhook.
+struct Trial {
+    webhook: Webhook,
+    notifier: BoundNotifier,
+}
+
+impl Trial {
+    async fn new(plugin: &Plugin, document: Value) -> Result<Self, AuthorError> {
+        let unfit = |error| {
+            AuthorError::Argument(format!(
+                "{error}; see --setting, --credential-file and --host"
+            ))
+        };
+        let webhook = Webhook::stored(BINDING, document).map_err(unfit)?;
+        let binding = webhook.binding().cloned().unwrap_or_default();
+        let notifier = BoundNotifier::new(plugin, BINDING, &binding)
+            .await
+            .map_err(unfit)?;
+        Ok(Self { webhook, notifier })
+    }
+
+    async fn deliver(&self, digest: &Digest) -> Result<(), NotifyError> {
+        self.notifier.deliver(&self.webhook, digest).await
+    }
+
+    /// The service must take each kind of notification.
+    async fn deliveries(&self) -> Result<(), AuthorError> {
+        let storm = (0..STORM).map(|number| alarm(MessageState::Firing, number, ODD_TEXT));
+        let resolved = alarm(MessageState::Resolved, 0, ODD_TEXT);
+        let steps = [
+            (
+                "an alarm with odd text",
+                vec![alarm(MessageState::Firing, 0, ODD_TEXT)],
+            ),
+            ("a storm of alarms", storm.collect()),
+            ("a resolved alarm", vec![resolved]),
+        ];
+        let pace = self.notifier.service().pace.as_ref();
+        for (sent, (step, due)) in (0..).zip(steps) {
+            if let Some(pace) = pace.filter(|it| sent >= it.burst) {
+                tokio::time::sleep(Duration::from_millis(pace.interval_ms.into())).await;
+            }
+            for digest in self.notifier.digests(due, 1) {
+                let delivered = self.deliver(&digest).await;
+                delivered.map_err(|error| broken(step, error.to_string()))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A delivery must fail, and in this way.
+    async fn fails(
+        &self,
+        step: &'static str,
+        wanted: &str,
+        is_right: impl Fn(&NotifyError) -> bool,
+    ) -> Result<(), AuthorError> {
+        let found = match self.deliver(&test_message()).await {
+            Err(error) if is_right(&error) => return Ok(()),
+            Err(error) => format!("{error:?}"),
+            Ok(()) => "success".to_owned(),
+        };
+        Err(broken(
+            step,
+            format!("{wanted}, but the plugin reports {found}"),
+        ))
+    }
+}
+
+/// Delivers one test message.
+pub(crate) async fn deliver(
+    account: AccountFlags,
+    sandbox: &Arc<Sandbox>,
+    tape: TapeFlags,
+) -> Result<(), AuthorError> {
+    let work = async |plugin: &Plugin, account| {
+        let trial = Trial::new(plugin, webhook(account)).await?;
+        let delivered = trial.deliver(&test_message()).await;
+        delivered.map_err(|error| AuthorError::Argument(with_flags(&error)))
+    };
+    account.with_account(sandbox, tape, work).await
+}
+
+/// The conformance suite. The service gets three messages. Failures are played to the plugin without it.
+pub(crate) async fn test(
+    account: AccountFlags,
+    live: &Arc<Sandbox>,
+    tape: TapeFlags,
+) -> Result<(), AuthorError> {
+    // A sandbox has one tape.
+    let mut faulty = Vec::new();
+    for (status, ..) in FAULTS {
+        let own = sandbox(cache_dir())?;
+        own.use_tape(Arc::new(Tape::replaying(vec![reply(status); REPLIES])));
+        faulty.push(account.load(&own).await?);
+    }
+    let work = async |plugin: &Plugin, account| {
+        let mut document = webhook(account);
+        Trial::new(plugin, document.clone())
+            .await?
+            .deliveries()
+            .await?;
+        for (plugin, (status, wanted, is_right)) in faulty.iter().zip(FAULTS) {
+            let wanted = format!("the status {status} is {wanted}");
+            let trial = Trial::new(plugin, document.clone()).await?;
+            trial
+                .fails("a service that fails", &wanted, is_right)
+                .await?;
+        }
+        document["hosts"] = json!([]);
+        let trial = Trial::new(plugin, document).await?;
+        let is_permanent = |it: &NotifyError| matches!(it, NotifyError::Permanent(_));
+        let wanted = "the error of `http` is passed on as `no-response`";
+        trial
+            .fails("a host that is not granted", wanted, is_permanent)
+            .await
+    };
+    account.with_account(live, tape, work).await
+}
+
+/// The webhook that the flags describe.
+fn webhook(account: UnsealedBinding) -> Value {
+    let credentials = account.credentials.iter();
+    let credentials = credentials.map(|(name, it)| (name.clone(), it.expose_secret().into()));
+    json!({
+        "plugin": account.plugin, "settings": account.settings, "hosts": account.hosts,
+        "credentials": Map::from_iter(credentials),
+    })
+}
+
+fn alarm(state: MessageState, number: usize, summary: &str) -> Message {
+    let condition = Condition {
+        kind: "test".to_owned(),
+        subject: format!("{BINDING}-{number}"),
+        summary: summary.to_owned(),
+        since_ms: SINCE_MS,
+    };
+    Message { state, condition }
+}
+
+fn test_message() -> Digest {
+    let summary = "This is a test of a notifier; nothing is wrong.";
+    Digest::alone(alarm(MessageState::Firing, 0, summary))
+}
+
+/// The answer of a proxy to any request.
+fn reply(status: u16) -> Exchange {
+    let wait = ("retry-after".to_owned(), RETRY_AFTER.as_secs().to_string());
+    Exchange {
+        request: "…".to_owned(),
+        status,
+        headers: Vec::from_iter((status == 429).then_some(wait)),
+        body: format!("<html>{status}</html>"),
+    }
+}
+
+fn broken(step: &'static str, message: String) -> AuthorError {
+    AuthorError::Suite(Broken { step, message })
+}
