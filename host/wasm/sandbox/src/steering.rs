@@ -1,0 +1,139 @@
+//! The steering policy world: the types of `portolan:steering/policy` as plain data.
+//!
+//! `wit/steering-0.1.0/policy.wit` explains their fields and rules. In JSON they have the same names, with fields in
+//! `snake_case` and enum cases in `UpperCamelCase`. [`SteeringPolicy`] calls a plugin with them.
+
+mod check;
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use self::wit::exports::portolan::steering::policy::Error as WitError;
+pub use self::wit::exports::portolan::steering::policy::{
+    Assignment, Candidate, Claim, Family, Health, Line, Proposal, Share, Site, Snapshot,
+};
+use crate::call::Http::Refused;
+use crate::call::{BoundPlugin, Rejection};
+use crate::log::quoted;
+use crate::migration::NoPolicy;
+use crate::{CallError, Grants, Plugin, PluginKind, Plugins, PolicyError};
+
+#[allow(missing_docs, unreachable_pub, clippy::all, reason = "generated")]
+mod wit {
+    wasmtime::component::bindgen!({
+        path: "../../../wit/steering-0.1.0",
+        world: "portolan:steering/steering-policy",
+        with: { "portolan:plugin/log": crate::wit::portolan::plugin::log },
+        additional_derives: [PartialEq, serde::Serialize, serde::Deserialize],
+    });
+}
+
+/// A steering policy for one service. Every method is one call in a fresh instance without network, clock or
+/// randomness. Cheap to create and to clone.
+///
+/// It keeps the version of the plugin that it was created from.
+#[derive(Clone)]
+pub struct SteeringPolicy(BoundPlugin);
+
+/// Why a name gives no steering policy.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoSteeringPolicy {
+    /// There is no plugin with this name.
+    #[error(
+        "there is no plugin `{0}` on this member; `portolan plugin list` shows those that are there, and \
+         `portolan plugin install` adds one"
+    )]
+    Missing(String),
+    /// The plugin with this name is of this other kind.
+    #[error("the plugin `{0}` is a {1}, not a steering policy")]
+    OtherKind(String, PluginKind),
+    /// The plugin's file is broken.
+    #[error(transparent)]
+    Broken(NoPolicy),
+    /// The plugin is being compiled or fetched, and can be used afterwards.
+    #[error(transparent)]
+    NotYet(NoPolicy),
+}
+
+impl Plugin {
+    /// This plugin as a steering policy. `binding` is the name of the service, for messages, logs and the circuit
+    /// breaker.
+    pub fn steering(&self, binding: &str) -> SteeringPolicy {
+        let grants = Arc::new(Grants {
+            binding: binding.to_owned(),
+            ..Grants::default()
+        });
+        SteeringPolicy(BoundPlugin {
+            plugin: self.clone(),
+            binding: self.bind(grants, self.check_kind(PluginKind::SteeringPolicy)),
+        })
+    }
+}
+
+impl Plugins {
+    /// The plugin `name` as a steering policy. `binding` is the name of the service.
+    pub fn steering(&self, name: &str, binding: &str) -> Result<SteeringPolicy, NoSteeringPolicy> {
+        match self.get(name) {
+            Some(plugin) if plugin.kind() == PluginKind::SteeringPolicy => {
+                Ok(plugin.steering(binding))
+            }
+            Some(plugin) => Err(NoSteeringPolicy::OtherKind(name.into(), plugin.kind())),
+            // The reasons for which a plugin is absent do not depend on its kind.
+            None => Err(match self.policy(name, binding) {
+                Err(NoPolicy::Missing { name, .. }) => NoSteeringPolicy::Missing(name),
+                Err(broken @ NoPolicy::Broken { .. }) => NoSteeringPolicy::Broken(broken),
+                Err(compiling @ NoPolicy::Compiling { .. }) => NoSteeringPolicy::NotYet(compiling),
+                _ => NoSteeringPolicy::NotYet(NoPolicy::Awaited { name: name.into() }),
+            }),
+        }
+    }
+}
+
+impl SteeringPolicy {
+    /// Checks settings (a JSON object; null stands for `{}`): against the manifest's schema, whose errors name the
+    /// place, then with the policy itself.
+    pub async fn validate(&self, settings: &Value) -> Result<(), CallError> {
+        let settings = self.settings("validate", settings)?;
+        let accept = |valid: Result<(), WitError>, _: Option<&str>| valid.map_err(Rejection::from);
+        self.0.call("validate", Refused, (settings,), accept).await
+    }
+
+    /// Requests a proposal and checks it. It has each line of the snapshot once, with only that line's candidates and
+    /// weights in range, and its texts are fit to be shown.
+    pub async fn steer(
+        &self,
+        snapshot: &Snapshot,
+        settings: &Value,
+    ) -> Result<Proposal, CallError> {
+        let arguments = (snapshot.clone(), self.settings("steer", settings)?);
+        let accept = |proposal: Result<Proposal, WitError>, _: Option<&str>| {
+            Ok(check::proposal(proposal?, snapshot)?)
+        };
+        self.0.call("steer", Refused, arguments, accept).await
+    }
+
+    /// The settings as the JSON text that the policy receives, if they fit the schema.
+    fn settings(&self, function: &'static str, settings: &Value) -> Result<String, CallError> {
+        let none = json!({});
+        let settings = if settings.is_null() { &none } else { settings };
+        let schema = &self.0.plugin.inspected().schema;
+        let checked = self.0.binding.fits.clone();
+        match checked.and_then(|()| schema.check(settings)) {
+            Ok(()) => Ok(settings.to_string()),
+            Err(error) => Err(CallError::Binding {
+                at: self.0.site(function),
+                error,
+            }),
+        }
+    }
+}
+
+impl From<WitError> for Rejection {
+    fn from(error: WitError) -> Self {
+        Self::Policy(match error {
+            WitError::Invalid(text) => PolicyError::Invalid(quoted(&text)),
+            WitError::Unusable(text) => PolicyError::Unusable(quoted(&text)),
+        })
+    }
+}
