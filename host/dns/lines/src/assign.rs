@@ -9,7 +9,8 @@
 //! 2. A site that lists the line comes before one that lists a line above it, and that before one that takes it over.
 //! 3. The lower priority number wins, then the code.
 //!
-//! With `fastest`, another healthy site gets the line if the line's observers reach it faster.
+//! With `fastest`, another healthy site gets the line if the line's observers reach it faster. With a `policy`, those
+//! healthy sites get it that the policy has proposed.
 //!
 //! Three rules keep lines where they are:
 //!
@@ -21,21 +22,38 @@
 //! in the zone may be its own. A new line also waits for the first verdict on a site that would be chosen.
 
 mod choice;
+mod offer;
+
+use std::collections::BTreeMap;
 
 use portolan_dns::{Family, LineCode};
 
 use self::choice::Choice;
+pub use self::offer::{Offer, OfferedSite, Shares};
 use crate::health::HealthView;
 use crate::owners::Owners;
+use crate::policy::Advice;
 use crate::service::Service;
 use crate::site::{Intent, Site};
 
-/// Decides the owners of a service's lines from now on.
+/// Decides the owners of a service's lines from now on, without a word from its policy.
 pub fn assign(
     service: &Service,
     sites: &[Site],
     view: &impl HealthView,
     before: &Owners,
+    now_ms: u64,
+) -> Owners {
+    assign_with(service, sites, view, before, &Advice::Pending, now_ms)
+}
+
+/// Decides the owners of a service's lines from now on, with the last word of its policy.
+pub fn assign_with(
+    service: &Service,
+    sites: &[Site],
+    view: &impl HealthView,
+    before: &Owners,
+    advice: &Advice,
     now_ms: u64,
 ) -> Owners {
     if !sites.iter().any(|site| service.runs_at(&site.code)) {
@@ -50,6 +68,7 @@ pub fn assign(
                 sites,
                 view,
                 before,
+                advice,
                 families: &families,
                 line: &line,
                 family,
@@ -61,6 +80,37 @@ pub fn assign(
         }
     }
     after
+}
+
+/// What a service's policy may choose from, for each line that has a healthy site.
+pub fn offers(
+    service: &Service,
+    sites: &[Site],
+    view: &impl HealthView,
+    before: &Owners,
+    now_ms: u64,
+) -> BTreeMap<LineCode, Offer> {
+    let families = service_families(service, sites, view);
+    let offer = |line: LineCode| {
+        let each = families.iter().filter_map(|&family| {
+            let choice = Choice {
+                service,
+                sites,
+                view,
+                before,
+                advice: &Advice::Pending,
+                families: &families,
+                line: &line,
+                family,
+                now_ms,
+            };
+            choice.offer()
+        });
+        let offer = each.reduce(Offer::join)?;
+        Some((line, offer))
+    };
+    let lines = service_lines(service, sites).into_iter();
+    lines.filter_map(offer).collect()
 }
 
 /// The families that a service has records in: those that its sites have, or else all that it asks for. Host names count

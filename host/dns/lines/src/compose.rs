@@ -100,6 +100,11 @@ impl Composition<'_> {
                         for address in &owner.left_out {
                             why.push_str(&format!("; without {address}"));
                         }
+                        for site in owner.sites.iter().filter(|it| self.is_too_light(owner, it)) {
+                            why.push_str(&format!(
+                                "; without {site}, as the provider has no weights"
+                            ));
+                        }
                         self.want(served, key, values, why);
                     }
                     Err(why) => {
@@ -129,7 +134,11 @@ impl Composition<'_> {
     ) -> Result<Vec<RecordValue>, String> {
         let mut shares = self.shares(service, owner, family);
         let mut values: Vec<RecordValue> = Vec::new();
-        for code in &owner.sites {
+        for code in owner
+            .sites
+            .iter()
+            .filter(|it| !self.is_too_light(owner, it))
+        {
             let weight = shares.remove(code);
             for address in self.addresses(owner, code, family) {
                 let content = address.to_string();
@@ -151,6 +160,18 @@ impl Composition<'_> {
         Ok(values)
     }
 
+    /// Whether the record omits a site with a small weight from a policy. A provider without weights answers with all
+    /// sites alike, which would give it far more than the policy has meant.
+    fn is_too_light(&self, owner: &Owner, code: &SiteCode) -> bool {
+        let weights = owner
+            .policy_weights()
+            .filter(|_| !self.caps.features.weights);
+        weights.is_some_and(|all| {
+            all.get(code)
+                .is_some_and(|own| all.values().any(|it| *it > own * 2))
+        })
+    }
+
     /// The addresses of one site that the record holds.
     fn addresses(&self, owner: &Owner, code: &SiteCode, family: Family) -> Vec<IpAddr> {
         let known = self.sites.get(&(code.clone(), family));
@@ -160,17 +181,17 @@ impl Composition<'_> {
     /// The weight of each address, by site. A site's weight is divided among its addresses, so its share does
     /// not depend on how many it has. Empty if no site has a weight: then all sites are answered.
     fn shares(&self, service: &Service, owner: &Owner, family: Family) -> BTreeMap<SiteCode, u32> {
-        let is_weighted = owner
-            .sites
-            .iter()
-            .any(|code| service.weight(code, self.weights).is_some());
+        let weight = |code: &SiteCode| match owner.policy_weights() {
+            Some(weights) => weights.get(code).copied(),
+            None => service.weight(code, self.weights),
+        };
+        let is_weighted = owner.sites.iter().any(|code| weight(code).is_some());
         if !service.spread || !self.caps.features.weights || !is_weighted {
             return BTreeMap::new();
         }
         let share = |code: &SiteCode| {
             let count = self.addresses(owner, code, family).len().max(1);
-            let weight = service.weight(code, self.weights).unwrap_or(1);
-            f64::from(weight) / count as f64
+            f64::from(weight(code).unwrap_or(1)) / count as f64
         };
         let shares = owner.sites.iter().map(|code| (code, share(code)));
         let shares: Vec<(&SiteCode, f64)> = shares.collect();
@@ -363,6 +384,30 @@ mod tests {
         let shares = one.desired[0].values.iter().map(|value| value.weight);
         let shares: Vec<Option<u32>> = shares.collect();
         assert_eq!(shares, [Some(100), Some(33), Some(33), Some(33)]);
+    }
+
+    #[test]
+    fn a_policys_weights_replace_the_sites_and_a_light_site_needs_a_provider_with_weights() {
+        let steered = |bj: u32, has_weights| {
+            let mut served = served(json!({"spread": true}), json!({"CT": ["sh", "bj"]}));
+            let families = served.owners.lines.values_mut().next().unwrap();
+            let steered = json!({"weights": {"sh": 60, "bj": bj}});
+            families.get_mut(&Family::Ipv4).unwrap().steered =
+                serde_json::from_value(steered).unwrap();
+            let composed = composed(served, vec![], &caps(true, has_weights));
+            format!(
+                "{}; {}",
+                shown(&composed)[0],
+                composed.desired[0].why.as_ref().unwrap()
+            )
+        };
+        assert!(steered(29, true).contains("60s 203.0.113.1 (weight 29) 203.0.113.3 (weight 60);"));
+        assert!(steered(30, false).contains("60s 203.0.113.1 203.0.113.3;"));
+        let light = steered(29, false);
+        assert!(
+            light.contains("60s 203.0.113.3;") && light.contains("without bj"),
+            "{light}"
+        );
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! * `site`, `service`: what operators configure, as stored.
 //! * `fail_back`, `fastest`: when lines return to a site, and when they follow latency.
+//! * `policy`, `figures`: the plugin that proposes the owners of a service's lines, and the load figures that it gets.
 //! * [`uplinks`]: the rules for several sites of one member, and for addresses that routers push.
 //! * [`targets`]: what is health-checked for them.
 //! * `site_health`, `health`, `state`: the health of a site and of its addresses, for decisions and for operators.
@@ -19,6 +20,7 @@ mod cnames;
 mod compose;
 mod fail_back;
 mod fastest;
+mod figures;
 mod fit;
 mod health;
 mod host;
@@ -26,6 +28,7 @@ mod left_out;
 mod line_history;
 mod observed;
 mod owners;
+mod policy;
 mod reach;
 mod service;
 mod site;
@@ -35,21 +38,25 @@ pub mod targets;
 mod unserved;
 pub mod uplinks;
 
-pub use assign::{assign, in_order, service_lines};
+pub use assign::{
+    Offer, OfferedSite, Shares, assign, assign_with, in_order, offers, service_lines,
+};
 pub use cnames::{CnameTarget, use_cnames};
 pub use compose::{Composed, Served, compose, record_key};
 pub use fail_back::FailBack;
 pub use fastest::Fastest;
+pub use figures::{Amount, Figure, FigureReport, Figures};
 pub use fit::{ZoneContext, fit};
 pub use health::{Health, HealthView};
 pub use host::{SiteHost, host_conflict};
 pub use line_history::{LineHistory, LineOutage, Reachability};
 pub use observed::{LineVerdicts, checks_at};
-pub use owners::{Move, Owner, Owners, moves};
+pub use owners::{Move, Owner, Owners, line_news, moves};
+pub use policy::{Advice, PolicyStatus, Proposed, ServicePolicy, Steered};
 pub use reach::{Surroundings, beyond_its_zone};
 pub use service::{
     AddressType, All, ClusterTarget, NodeRole, Service, SiteChoice, SiteOverride, SitesTarget,
-    SurvivorMode, Target, WithoutLines,
+    SurvivorMode, Target, Tier, WithoutLines,
 };
 pub use site::{Addresses, Detected, Intent, STANDARD_PRIORITY, Site, SiteAddresses, SiteLine};
 pub use site_health::SiteHealth;

@@ -7,6 +7,8 @@ use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_types::Document;
 use serde::{Deserialize, Serialize};
 
+use crate::policy::Steered;
+
 /// The owner of a line: the sites that serve it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {
@@ -33,9 +35,18 @@ pub struct Owner {
     /// Whether the site has the line because it is faster than the first in the line's order.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_latency: bool,
+    /// Set if the service's policy has chosen or confirmed these sites.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steered: Option<Steered>,
 }
 
 impl Owner {
+    /// The weights that a policy has given its sites, in place of their own.
+    pub fn policy_weights(&self) -> Option<&BTreeMap<SiteCode, u32>> {
+        let weights = self.steered.as_ref().map(|it| &it.weights);
+        weights.filter(|it| !it.is_empty())
+    }
+
     /// Those of a site's addresses that the record holds. They may have changed since the decision: if none of the
     /// admitted ones is left, the new ones do not wait.
     pub(crate) fn holds(&self, addresses: &[IpAddr]) -> Vec<IpAddr> {
@@ -128,4 +139,32 @@ pub fn moves(before: &Owners, after: &Owners) -> Vec<Move> {
         }
     }
     moves
+}
+
+/// A sentence for each line that moves, gets other weights from a policy, or begins to wait for a fail-back.
+pub fn line_news(before: &Owners, after: &Owners) -> Vec<String> {
+    let joined = |codes: &[SiteCode]| Vec::from_iter(codes.iter().map(SiteCode::as_str)).join(", ");
+    let mut sentences = Vec::new();
+    for (line, families) in &after.lines {
+        for (family, owner) in families {
+            let (to, why) = (joined(&owner.sites), &owner.why);
+            let former = before.of(line, *family);
+            sentences.extend(match former {
+                None => Some(format!("{line} ({family}) is served by {to}")),
+                Some(former) if former.sites != owner.sites => {
+                    let from = joined(&former.sites);
+                    Some(format!("{line} ({family}) goes from {from} to {to}: {why}"))
+                }
+                Some(former) if former.policy_weights() != owner.policy_weights() => Some(format!(
+                    "{line} ({family}) gets other weights at {to}: {why}"
+                )),
+                Some(_) => None,
+            });
+            if former.is_none_or(|it| it.waits_for.is_empty()) && !owner.waits_for.is_empty() {
+                let to = joined(&owner.waits_for);
+                sentences.push(format!("{line} ({family}) waits for its fail-back to {to}"));
+            }
+        }
+    }
+    sentences
 }

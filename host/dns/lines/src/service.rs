@@ -14,10 +14,11 @@ use portolan_types::Document;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use self::order::SiteOverride;
-pub(crate) use self::order::{Rank, Tier};
+pub(crate) use self::order::Rank;
+pub use self::order::{SiteOverride, Tier};
 use crate::fail_back::FailBack;
 use crate::fastest::Fastest;
+use crate::policy::ServicePolicy;
 
 /// Short, because lines move. Seconds.
 const STANDARD_TTL: i64 = 60;
@@ -69,6 +70,9 @@ pub struct Service {
     /// If set, a line goes to the healthy site that its observers reach fastest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fastest: Option<Fastest>,
+    /// If set, a plugin proposes which of the healthy sites serve each line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<ServicePolicy>,
     /// What happens to its lines if the provider has none.
     #[serde(default)]
     pub without_lines: WithoutLines,
@@ -380,6 +384,11 @@ mod tests {
             {"fastest": {}, "fail_back": "manual"} => fastest => `fail_back`
             {"fastest": {"margin_ms": 0}} => fastest.margin_ms => 60000
             {"fastest": {"hold_ms": 86400001}} => fastest.hold_ms => a day
+            {"policy": {"plugin": "p"}, "fastest": {}} => policy => `fastest`
+            {"policy": {"plugin": ""}} => policy.plugin => name
+            {"policy": {"plugin": "p", "hold_ms": 0}} => policy.hold_ms => 1000
+            {"policy": {"plugin": "p", "capacity": {"a": -1}}} =>  => between 0
+            {"policy": {"plugin": "p", "capacity": {"a": 1}}, "target": {"sites": ["b"]}} => policy.capacity => `target.sites`
             {"fail_back": "02:00-04:00"} =>  => with its time zone
             {"fail_back": "02:00-24:00 UTC"} =>  => `24:00` is not a time
             {"fail_back": "02:00-02:00 UTC"} =>  => `automatic`

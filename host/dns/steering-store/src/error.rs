@@ -1,7 +1,7 @@
 //! The errors of steering, each with the message that the user needs.
 
 use portolan_consensus::documents::{DocumentError, LostRace};
-use portolan_dns::{BindingName, ConnectError, InvalidField, ProviderError, ZoneName};
+use portolan_dns::{BindingName, ConnectError, InvalidField, ProviderError, ServiceName, ZoneName};
 
 /// Why a request to steering, or a round of it, failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -97,6 +97,13 @@ impl SteeringError {
     pub fn not_served(zone: &ZoneName) -> Self {
         Self::NotFound(format!(
             "no provider serves the zone {zone}; name it in \"zones\" of PUT /api/v1/dns/providers/<name>"
+        ))
+    }
+
+    /// There is no such service.
+    pub fn no_service(name: &ServiceName) -> Self {
+        Self::NotFound(format!(
+            "no service is called {name}; GET /api/v1/dns/services lists them"
         ))
     }
 

@@ -16,6 +16,8 @@
 //! | `zone-services/<zone>` | `ZoneServices`: that a service has, or had, records there | with the service |
 //! | `services-at/<zone>/<name>` | `ServicesAt`: the services that have records at a name | with the service |
 //! | `owners/<service>` | `Owners`: who serves its lines | the leader |
+//! | `figures/<service>` | `Figures`: the demand of its lines and the load of its sites; from feature level 2 | operators |
+//! | `policy/<service>` | `PolicyStatus`: the failure or the warnings of its policy; from feature level 2 | the leader |
 //! | `verdict/<target>` | `Verdict`: whether a target is up | the leader |
 //! | `line-verdicts/<target>` | `LineVerdicts`: which lines reach a target, and how fast; from feature level 2 | the leader |
 //! | `line-history/<line>/<site>` | `LineHistory`: a day of latencies and outages; from feature level 2 | the leader |
@@ -62,6 +64,8 @@ prefixes! {
     SERVICES = "service/", service(ServiceName);
     ZONE_SERVICES = "zone-services/", zone_services(ZoneName);
     OWNERS = "owners/", owners(ServiceName);
+    FIGURES = "figures/", figures(ServiceName);
+    POLICY_STATUSES = "policy/", policy_status(ServiceName);
     VERDICTS = "verdict/", verdict(str);
     LINE_VERDICTS = "line-verdicts/", line_verdicts(str);
     SURVIVORS = "survivor/", survivor(ZoneName);

@@ -13,7 +13,8 @@ use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_health::Verdict;
 use portolan_lines::targets::{self, Target, TargetId};
 use portolan_lines::{
-    HealthView, LineVerdicts, Owners, Service, Site, SiteAddresses, why_unserved,
+    Figures, HealthView, LineVerdicts, Owners, PolicyStatus, Service, Site, SiteAddresses,
+    why_unserved,
 };
 use portolan_types::{Document, Revision, now_ms};
 
@@ -36,6 +37,10 @@ pub struct SteeringSnapshot {
     pub services: DocumentMap<Service>,
     /// By the name of their service.
     pub owners: DocumentMap<Owners>,
+    /// By the name of their service.
+    pub figures: DocumentMap<Figures>,
+    /// By the name of their service.
+    pub policy_statuses: DocumentMap<PolicyStatus>,
     /// By the id of their target.
     pub verdicts: DocumentMap<Verdict>,
     /// By the id of their target: what the observers of lines have found.
@@ -55,10 +60,12 @@ pub struct SteeringSnapshot {
 
 impl SteeringSnapshot {
     /// Where its documents are in the store.
-    pub const PREFIXES: [&str; 7] = [
+    pub const PREFIXES: [&str; 9] = [
         keys::SITES,
         keys::SERVICES,
         keys::OWNERS,
+        keys::FIGURES,
+        keys::POLICY_STATUSES,
         keys::VERDICTS,
         keys::LINE_VERDICTS,
         keys::DETECTED_ADDRESSES,
@@ -118,6 +125,11 @@ impl SteeringSnapshot {
             update(&mut self.services, rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::OWNERS) {
             update(&mut self.owners, rest, key, record)
+        } else if let Some(rest) = key.strip_prefix(keys::FIGURES) {
+            // No failover depends on these two, so one that cannot be read must not stop the lines.
+            return drop(update(&mut self.figures, rest, key, record));
+        } else if let Some(rest) = key.strip_prefix(keys::POLICY_STATUSES) {
+            return drop(update(&mut self.policy_statuses, rest, key, record));
         } else if let Some(rest) = key.strip_prefix(keys::VERDICTS) {
             update(&mut self.verdicts, rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::LINE_VERDICTS) {

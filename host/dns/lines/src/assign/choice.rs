@@ -1,5 +1,7 @@
 //! The choice of one line's owner, in one family.
 
+mod steered;
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -8,6 +10,7 @@ use portolan_dns::{Family, LineCode, SiteCode};
 use crate::health::{Health, HealthView};
 use crate::left_out::left_out;
 use crate::owners::{Owner, Owners};
+use crate::policy::Advice;
 use crate::service::{Rank, Service, Tier};
 use crate::site::{Intent, Site};
 
@@ -17,6 +20,7 @@ pub(super) struct Choice<'a, S> {
     pub(super) sites: &'a [Site],
     pub(super) view: &'a S,
     pub(super) before: &'a Owners,
+    pub(super) advice: &'a Advice,
     /// All families that the service has records in.
     pub(super) families: &'a [Family],
     pub(super) line: &'a LineCode,
@@ -51,10 +55,23 @@ impl<'a, S: HealthView> Choice<'a, S> {
     pub(super) fn make(&self) -> Option<Owner> {
         let mut held = self.held();
         let candidates = self.candidates(&held);
-        let faster = self.faster(&candidates);
+        let by_policy = self.by_policy(&candidates);
+        let mut owner = by_policy.or_else(|| self.by_rule(&candidates))?;
+        held.retain(|code| self.would_displace(code, &owner));
+        let is_ready = |it: &&Candidate<'_>| it.fitness == Fitness::Held;
+        let ready = candidates.iter().filter(is_ready).map(|it| it.rank.code);
+        owner.waits_for = ready.filter(|it| held.contains(*it)).cloned().collect();
+        owner.held = held;
+        self.admit(&mut owner);
+        Some(owner)
+    }
+
+    /// The owner by the built-in rule.
+    fn by_rule(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
+        let faster = self.faster(candidates);
         let mut chosen = match faster {
             Some(site) => vec![site.code.clone()],
-            None => self.best(&candidates),
+            None => self.best(candidates),
         };
         if chosen.is_empty() && self.must_leave_last_resort() {
             let first = self.able().map(|(rank, _)| rank).min();
@@ -62,7 +79,13 @@ impl<'a, S: HealthView> Choice<'a, S> {
             chosen.push(first.code.clone());
         }
         let mut owner = match self.standing() {
-            Some(standing) if chosen.is_empty() || chosen == standing.sites => standing.clone(),
+            Some(standing) if chosen.is_empty() => standing.clone(),
+            Some(standing) if chosen == standing.sites && standing.policy_weights().is_none() => {
+                Owner {
+                    steered: None,
+                    ..standing.clone()
+                }
+            }
             None if chosen.is_empty() => return None,
             _ => Owner {
                 why: self.why(&chosen, faster.is_some()),
@@ -72,12 +95,6 @@ impl<'a, S: HealthView> Choice<'a, S> {
             },
         };
         owner.by_latency = faster.is_some();
-        held.retain(|code| self.would_displace(code, &owner));
-        let is_ready = |it: &&Candidate<'_>| it.fitness == Fitness::Held;
-        let ready = candidates.iter().filter(is_ready).map(|it| it.rank.code);
-        owner.waits_for = ready.filter(|it| held.contains(*it)).cloned().collect();
-        owner.held = held;
-        self.admit(&mut owner);
         Some(owner)
     }
 
@@ -319,6 +336,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
             (None, Some(_)) if left.is_some_and(is_last_resort) => {
                 "the last resort is no longer needed".to_owned()
             }
+            (None, _) if standing.steered.is_some() => "the built-in rule decides again".to_owned(),
             (None, Some(joins)) => {
                 let by_latency = left.filter(|_| is_faster || standing.by_latency);
                 let compared = by_latency.and_then(|left| self.comparison(joins, left));

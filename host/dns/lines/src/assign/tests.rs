@@ -1,6 +1,7 @@
 //! The order of the sites, as they themselves give it.
 
 mod own_choice;
+mod steered;
 
 use std::collections::BTreeMap;
 

@@ -37,11 +37,12 @@ fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(field: D) -> Result<Opt
 
 /// Why a site may serve a line. From best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Tier {
+pub enum Tier {
     /// It lists the line (0), or the line that is so many levels above it. The primary lists all lines.
     Lists(usize),
     /// It takes lines over: it has a `fallback`, or is a spare.
     TakesOver,
+    /// It serves only while no other site is healthy.
     LastResort,
 }
 
@@ -49,7 +50,7 @@ pub(crate) enum Tier {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank<'a> {
     pub(crate) tier: Tier,
-    priority: u32,
+    pub(crate) priority: u32,
     pub(crate) code: &'a SiteCode,
 }
 
@@ -90,11 +91,13 @@ impl Service {
             _ => None,
         };
         let listed = listed.into_iter().flatten().map(|it| ("target.sites", it));
+        let sized = self.policy.iter().flat_map(|it| it.capacity.keys());
         listed
             .chain(self.primary.iter().map(|it| ("primary", it)))
             .chain(self.spares.iter().map(|it| ("spares", it)))
             .chain(self.overrides.keys().map(|it| ("overrides", it)))
             .chain(self.last_resort.iter().map(|it| ("last_resort", it)))
+            .chain(sized.map(|it| ("policy.capacity", it)))
     }
 
     /// Whether it names this site by its code, which running at all sites does not.

@@ -15,7 +15,7 @@ const PRIMARY_SERVES: &str =
     "the primary serves all lines alone, and the spares follow in their order";
 
 /// Two fields that exclude each other, and why.
-const CONFLICTS: [(&str, &str, &str); 8] = [
+const CONFLICTS: [(&str, &str, &str); 9] = [
     ("fail_back", "survivor", WITHOUT_QUORUM),
     ("last_resort", "survivor", WITHOUT_QUORUM),
     ("fastest", "survivor", WITHOUT_QUORUM),
@@ -32,6 +32,11 @@ const CONFLICTS: [(&str, &str, &str); 8] = [
         "fail_back",
         "latency moves lines at any time, slowed only by `hold_ms`",
     ),
+    (
+        "policy",
+        "fastest",
+        "the policy gets the latencies, and decides",
+    ),
 ];
 
 impl Service {
@@ -44,6 +49,7 @@ impl Service {
             ("fail_back", !self.fail_back.is_automatic()),
             ("last_resort", self.last_resort.is_some()),
             ("fastest", self.fastest.is_some()),
+            ("policy", self.policy.is_some()),
         ];
         let fields = fields.into_iter();
         fields.filter_map(|(field, is_set)| is_set.then_some(field))
@@ -74,6 +80,10 @@ impl Service {
             let at = format!("overrides.{code}");
             fields.check().map_err(|error| error.within(&at))?;
         }
+        if let Some(policy) = &self.policy {
+            check_count("policy.capacity", policy.capacity.len())?;
+            policy.check()?;
+        }
         self.fastest.map_or(Ok(()), |fastest| fastest.check())
     }
 
@@ -81,7 +91,7 @@ impl Service {
     fn check_roles(&self) -> Result<(), InvalidField> {
         let mut seen = BTreeSet::new();
         for (field, code) in self.named_sites().filter(|it| it.0 != "target.sites") {
-            let sentence = if !seen.insert(code) {
+            let sentence = if field != "policy.capacity" && !seen.insert(code) {
                 format!("the site {code} is named twice; a site has one role in a service")
             } else if !self.is_in_target(code) && !self.is_last_resort(code) {
                 format!("the site {code} is not in `target.sites`; add it there")
