@@ -162,6 +162,14 @@ groups:
           summary: "No site serves a service of {{ $labels.job }}, or some of its lines."
           runbook: docs/runbook.md#portolanserviceunserved
 
+      - alert: PortolanPolicyFailed
+        expr: max by (job, kind) (portolan_trouble{kind="policy-failed"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The steering policy of a service of {{ $labels.job }} fails, so the built-in rule decides."
+          runbook: docs/runbook.md#portolanpolicyfailed
+
       - alert: PortolanSiteDown
         expr: max by (job, kind) (portolan_trouble{kind=~"site-down|service-down"}) > 0
         for: 2m

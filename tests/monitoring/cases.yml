@@ -88,6 +88,10 @@
   series:
     portolan_trouble{kind="service-unserved"}: {quiet: "0x60", firing: "1x60"}
 
+- alert: PortolanPolicyFailed
+  series:
+    portolan_trouble{kind="policy-failed"}: {quiet: "0x60", firing: "1x60"}
+
 - alert: PortolanSiteDown
   series:
     portolan_trouble{kind="service-down"}: {quiet: "0x60", firing: "1x60"}

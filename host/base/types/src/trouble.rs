@@ -113,6 +113,8 @@ kinds! {
     ServiceDown = "service-down",
     /// Nobody serves a service, or some of its lines.
     ServiceUnserved = "service-unserved",
+    /// The steering policy of a service fails, so the built-in rule decides.
+    PolicyFailed = "policy-failed",
     /// A site's address cannot be confirmed.
     AddressUnconfirmed = "address-unconfirmed",
     /// The embedded DNS server answers for a zone that no provider has any more.

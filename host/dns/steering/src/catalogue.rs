@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use portolan_connections::Connections;
 use portolan_consensus::{Feature, Member};
+use portolan_policies::Policies;
 use portolan_steering_store::{SteeringError, SteeringStore};
 use portolan_types::Revision;
 
@@ -42,7 +43,11 @@ pub struct Catalogue {
 }
 
 impl Catalogue {
-    pub(crate) fn new(store: &SteeringStore, connections: &Arc<Connections>) -> Self {
+    pub(crate) fn new(
+        store: &SteeringStore,
+        connections: &Arc<Connections>,
+        policies: &Policies,
+    ) -> Self {
         Self {
             bindings: Bindings {
                 store: store.clone(),
@@ -57,6 +62,7 @@ impl Catalogue {
                 connections: Arc::clone(connections),
             },
             services: Services {
+                policies: policies.clone(),
                 store: store.clone(),
                 connections: Arc::clone(connections),
             },

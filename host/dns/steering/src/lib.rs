@@ -41,7 +41,7 @@ pub use planner::{Clusters, NoClusters, NodesUnknown, Planner, ZoneDraft};
 pub use portolan_connections::{PluginProviders, connect_to};
 pub use portolan_health::LineBasis;
 pub use portolan_line_data::LineData;
-pub use portolan_lines::{LineOutage, Reachability};
+pub use portolan_lines::{FigureReport, Figures, LineOutage, Reachability};
 pub use portolan_steering_store::{
     Binding, ErrorKind, EventKind, EventLog, HistoryEntry, SEALED, SteeringError, SteeringEvent,
     SteeringOptions, SteeringStore, ZoneChange, ZoneHistories,

@@ -29,10 +29,11 @@ pub struct Overview {
 }
 
 /// The kinds of trouble that steering finds.
-pub const TROUBLES: [TroubleKind; 9] = [
+pub const TROUBLES: [TroubleKind; 10] = [
     TroubleKind::SiteDown,
     TroubleKind::ServiceDown,
     TroubleKind::ServiceUnserved,
+    TroubleKind::PolicyFailed,
     TroubleKind::AddressUnconfirmed,
     TroubleKind::ZoneFailing,
     TroubleKind::RecordRefused,
@@ -53,6 +54,7 @@ impl Steering {
         zones: &[ZoneStatus],
     ) -> Result<Vec<Trouble>, SteeringError> {
         let mut open = site_troubles(&self.store.snapshot(), now_ms());
+        open.extend(portolan_policies::troubles(&self.store.snapshot()));
         let copies = self.store.copies(Stale).await?;
         open.extend(zones.iter().flat_map(|it| zone_troubles(it, &copies)));
         open.extend(verification_troubles(&self.store, &copies).await?);

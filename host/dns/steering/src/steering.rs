@@ -9,6 +9,7 @@ use portolan_consensus::{Member, Worker};
 use portolan_dns::Providers;
 use portolan_health::Detector;
 use portolan_line_data::LineData;
+use portolan_policies::Policies;
 use portolan_steering_store::{SteeringError, SteeringOptions, SteeringStore};
 use portolan_verify::Verifier;
 use prometheus::Registry;
@@ -46,6 +47,8 @@ pub struct Steering {
     pub planner: Arc<Planner>,
     /// The calls of providers.
     pub connections: Arc<Connections>,
+    /// The steering policies of services.
+    pub policies: Policies,
     meter: Arc<Meter>,
 }
 
@@ -114,9 +117,11 @@ impl Steering {
             options,
             meter: Arc::clone(&meter),
         });
+        let policies = Policies::new(&store);
         Ok(Arc::new(Self {
             line_data: ports.line_data,
-            catalogue: Catalogue::new(&store, &connections),
+            catalogue: Catalogue::new(&store, &connections, &policies),
+            policies,
             store,
             health,
             reconciler,
@@ -146,7 +151,11 @@ impl Steering {
         };
         let connections = Connections::new(&self.store, providers, &options, &Registry::new());
         let connections = connections.map_err(|it| SteeringError::Unavailable(it.to_string()))?;
-        Ok(Catalogue::new(&self.store, &Arc::new(connections)))
+        Ok(Catalogue::new(
+            &self.store,
+            &Arc::new(connections),
+            &self.policies,
+        ))
     }
 
     /// The member of the group on which steering runs.
@@ -182,16 +191,19 @@ impl Steering {
             .run_until_cancelled_owned(copies.run(worker.part("line-copies")));
         let sweeping = portolan_changes::sweep_histories(&self.store, worker.part("history"));
         let sweeping = term.clone().run_until_cancelled_owned(sweeping);
+        let advising = self.policies.lead(term.clone(), worker.part("policies"));
         // Only its parts have something to report.
         drop(worker);
         let evaluator = Evaluator {
             monitor: &self.health,
             meter: &self.meter,
+            policies: &self.policies,
         };
         tokio::join!(
             evaluator.run(term.clone(), health),
             term.clone()
                 .run_until_cancelled_owned(resolve_hosts(&self.verifier)),
+            advising,
             copying,
             sweeping,
             watch_zones(Arc::clone(&self.verifier), term.clone()),

@@ -124,7 +124,15 @@ impl Section for Services {
         change: &'a EntryChange,
     ) -> SectionFuture<'a, ()> {
         Box::pin(async move {
-            let (services, name) = (&context.catalogue.services, &change.name);
+            let (mut services, name) = (context.catalogue.services.clone(), &change.name);
+            let policy = change
+                .after
+                .as_ref()
+                .and_then(|it| it.written.get("policy"));
+            let plugin = policy.and_then(|it| it["plugin"].as_str());
+            if let Some(version) = plugin.and_then(|it| context.providers.version(it)) {
+                services.policies.use_version(version);
+            }
             let expected = change.expected(context);
             check_reach(context, change).await?;
             match change.after {

@@ -1,7 +1,7 @@
 //! An operator's orders to a service.
 
 use axum::extract::State;
-use portolan_api_types::dns::{OneLine, ReleasedLines};
+use portolan_api_types::dns::{FigureReport, Figures, OneLine, ReleasedLines};
 
 use super::zone_rights::{self, Change};
 use crate::identity::Client;
@@ -23,4 +23,17 @@ pub(crate) async fn fail_back(
     Ok(Json(
         services.fail_back(&name, line.as_ref(), revision).await?,
     ))
+}
+
+/// `PATCH /api/v1/dns/services/{name}/figures`: the demand of its lines and the load of its sites, for its policy.
+pub(crate) async fn report_figures(
+    State(state): Shared,
+    client: Client,
+    Names(name): Names,
+    Json(report): Json<FigureReport>,
+) -> Result<Json<Figures>, ApiError> {
+    let write = WriteRequest::new(&state, &client, &name);
+    let revision = zone_rights::check(write, Change::Order).await?;
+    let policies = &state.steering.policies;
+    Ok(Json(policies.report(&name, &report, revision).await?))
 }

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::check::CheckFlags;
 use super::joined;
 use super::service_changes::ServiceChanges;
+use super::service_policy::{PolicyFlags, Report, figures_table, status_text};
 use crate::outline::outline;
 use crate::resource::{self, SetArguments};
 use crate::table::{labelled_table, or_empty, table, time};
@@ -22,7 +23,14 @@ use crate::terminal::for_display;
 use crate::{ClientError, Run, Session};
 
 /// The fields that `show` lists below its title.
-const DETAILS: [&str; 5] = ["overrides", "fail_back", "last_resort", "fastest", "check"];
+const DETAILS: [&str; 6] = [
+    "overrides",
+    "fail_back",
+    "last_resort",
+    "fastest",
+    "policy",
+    "check",
+];
 
 /// What to do with services.
 #[derive(Debug, Subcommand)]
@@ -43,16 +51,20 @@ pub enum ServiceCommand {
         #[command(flatten)]
         changes: Box<ServiceChanges>,
         #[command(flatten)]
+        policy: Box<PolicyFlags>,
+        #[command(flatten)]
         check: CheckFlags,
         /// The whole service as JSON, from a file or, with -, from stdin; fields that are left out get their
         /// defaults
         #[arg(
             long,
             value_name = "FILE|-",
-            conflicts_with_all = ["ServiceChanges", "ChoiceFlags", "Switches", "CheckFlags"]
+            conflicts_with_all = ["ServiceChanges", "ChoiceFlags", "Switches", "PolicyFlags", "CheckFlags"]
         )]
         file: Option<PathBuf>,
     },
+    /// Tell a service's policy the demand of its lines and the load of its sites
+    Report(Report),
     /// Let the lines of a service return now to the sites that have recovered
     FailBack {
         /// The service
@@ -86,16 +98,20 @@ impl Run for ServiceCommand {
             Self::Set {
                 name,
                 changes,
+                policy,
                 check,
                 file,
             } => {
+                let mut changes = changes.fields(check);
+                changes.extend(policy.fields(session, &name).await?);
                 let given = SetArguments {
                     file,
-                    changes: changes.fields(check),
+                    changes,
                     flags: "--zone, --record, --sites",
                 };
                 resource::set::<ServiceResource>(session, name.as_str(), given, NoOptions {}).await
             }
+            Self::Report(report) => report.run(session).await,
             Self::FailBack { name, line } => {
                 let fail_back = dns::fail_back(name.as_str(), &OneLine { line });
                 let reply = session.api.call(fail_back).await?;
@@ -203,11 +219,12 @@ fn service_text(view: &ServiceView, sent: &Value, width: Option<u16>) -> String 
     let domain = view.domain.as_ref().map_or("?", |it| it.as_str());
     let provider = view.provider.as_ref().map_or("nobody", |it| it.as_str());
     let title = format!(
-        "{name}: {domain} {} in {zone} at {provider}, TTL {}s, follows {}{}",
+        "{name}: {domain} {} in {zone} at {provider}, TTL {}s, follows {}{}{}",
         types(&view.service).join("+"),
         view.service.ttl.seconds(),
         followed_text(&view.service),
         or_empty(view.trouble.as_ref().map(|why| format!("\ntrouble: {why}"))),
+        status_text(view),
     );
     let details = DETAILS.into_iter().filter(|field| !sent[field].is_null());
     let details = details.map(|field| format!("\n{}", outline(&json!({ field: sent[field] }))));
@@ -218,14 +235,23 @@ fn service_text(view: &ServiceView, sent: &Value, width: Option<u16>) -> String 
             .map(move |(family, owner)| owner_row(line, *family, owner))
     });
     let header = ["LINE", "FAMILY", "SITES", "SINCE", "WHY"];
-    match table(header, rows, width) {
-        none if none.is_empty() => format!("{title}{details}"),
-        owners => format!("{title}{details}\n\n{owners}"),
-    }
+    let parts = [
+        title + &details,
+        table(header, rows, width),
+        figures_table(&view.figures, width),
+    ];
+    Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty())).join("\n\n")
 }
 
 fn owner_row(line: &LineCode, family: Family, owner: &OwnerView) -> [String; 5] {
-    let mut sites = or_nobody(&owner.sites.join(", ")).to_owned();
+    let weighted = owner
+        .weights
+        .iter()
+        .map(|(site, weight)| format!("{site} (weight {weight})"));
+    let mut sites = match owner.weights.is_empty() {
+        true => or_nobody(&owner.sites.join(", ")).to_owned(),
+        false => Vec::from_iter(weighted).join(", "),
+    };
     if !owner.left_out.is_empty() {
         sites = format!("{sites} without {}", joined(&owner.left_out));
     }

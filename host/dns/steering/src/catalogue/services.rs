@@ -15,6 +15,7 @@ use portolan_consensus::documents::{Stored, encode, until_settled};
 use portolan_consensus::{Space, Txn};
 use portolan_dns::{Desired, DnsProvider as _, LineCode, RecordKey, ServiceName, SiteCode};
 use portolan_lines::Service;
+use portolan_policies::Policies;
 use portolan_steering_store::{
     DesiredSets, EventKind, NameDocument as _, NameWrite, OwnedSets, Scope, ServicesAt,
     SteeringError, SteeringStore, ZoneCopy, ZoneServices, delete_if, keys, per_name, put_if,
@@ -48,13 +49,20 @@ pub struct ServiceSpec {
     _health: Option<Value>,
     #[serde(default, rename = "trouble")]
     _trouble: Option<Value>,
+    #[serde(default, rename = "policy_status")]
+    _policy_status: Option<Value>,
+    #[serde(default, rename = "figures")]
+    _figures: Option<Value>,
     #[serde(flatten)]
     #[schemars(with = "Service")]
     rest: serde_json::Map<String, Value>,
 }
 
 /// The services of the catalogue.
+#[derive(Clone)]
 pub struct Services {
+    /// Checks the policies that services name.
+    pub policies: Policies,
     pub(super) store: SteeringStore,
     pub(super) connections: Arc<Connections>,
 }
@@ -74,7 +82,8 @@ impl Services {
     pub async fn get(&self, name: &str) -> Result<ServiceView, SteeringError> {
         let name = service_name(name)?;
         let stored = self.store.load_service(&name, Linearizable).await?;
-        self.view(stored.ok_or_else(|| no_service(&name))?).await
+        self.view(stored.ok_or_else(|| SteeringError::no_service(&name))?)
+            .await
     }
 
     /// Creates or replaces a service. `revision` is the one that it must have ([`Revision::ZERO`]: it must
@@ -105,7 +114,9 @@ impl Services {
         input::check_patch(&patch)?;
         until_settled(|| async {
             let current = self.load_expected(&name, revision).await?;
-            let stored = current.clone().ok_or_else(|| no_service(&name))?;
+            let stored = current
+                .clone()
+                .ok_or_else(|| SteeringError::no_service(&name))?;
             let document = input::patched(&stored.document, &patch)?;
             self.replace(current, parse(&name, document)?).await
         })
@@ -138,9 +149,10 @@ impl Services {
         let name = service_name(name)?;
         until_settled(|| async {
             let current = self.load_expected(&name, revision).await?;
-            let stored = current.ok_or_else(|| no_service(&name))?;
+            let stored = current.ok_or_else(|| SteeringError::no_service(&name))?;
             let key = keys::service(&name);
             let txn = delete_if(key, stored.modified).delete(Space::Steering, keys::owners(&name));
+            let txn = txn.delete(Space::Steering, keys::figures(&name));
             let txn = self.index(txn, &stored.document, false).await?;
             let (txn, fate) = match keep_records {
                 true => (self.disown(txn, &stored.document).await?, "stay, unmanaged"),
@@ -230,6 +242,7 @@ impl Services {
             }
             txn = self.index(txn, &service, true).await?;
         }
+        self.policies.adopt(&service).await?;
         let modified = self.store.commit(record(&self.store, txn)).await?;
         tracing::info!(service = %service.name, zone = %service.zone, "service set");
         let created = current.map_or(modified, |stored| stored.created);
@@ -259,7 +272,7 @@ impl Services {
         for (field, lines) in named_lines(service) {
             check_lines(&self.connections, field, &lines - &named, zones).await?;
         }
-        Ok(())
+        self.policies.check(service, before).await
     }
 
     /// Checks that all sites exist that the service names for the first time. A site that it named before may
@@ -410,10 +423,4 @@ fn parse(name: &ServiceName, body: Value) -> Result<Service, SteeringError> {
 
 fn service_name(text: &str) -> Result<ServiceName, SteeringError> {
     ServiceName::parse(text).map_err(|message| SteeringError::invalid("name", message))
-}
-
-fn no_service(name: &ServiceName) -> SteeringError {
-    SteeringError::NotFound(format!(
-        "no service is called {name}; GET /api/v1/dns/services lists them"
-    ))
 }

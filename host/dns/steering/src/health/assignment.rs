@@ -4,22 +4,28 @@ use std::collections::BTreeMap;
 
 use portolan_consensus::documents::{Stored, encode};
 use portolan_lines::targets::{Target, TargetId};
-use portolan_lines::{FailBack, Move, Owners, Service, Target as ServiceTarget, assign, moves};
+use portolan_lines::{
+    FailBack, Owners, Service, Target as ServiceTarget, assign_with, line_news, moves,
+};
+use portolan_policies::Advices;
 use portolan_steering_store::{EventKind, SnapshotHealth, SteeringSnapshot, keys, revision_of};
 
 use super::evaluator::Writes;
-use super::joined;
 
 /// How often the leader decides again while it waits for first verdicts.
 const WAITING_MS: u64 = 1_000;
-/// The longest that lines which follow latency wait for a decision. A shorter hold time shortens it.
+/// The longest that lines which follow latency or a policy wait for a decision. A shorter hold time shortens it.
 const LATENCY_MS: u64 = 5_000;
 /// The windows of fail-backs open and close at whole minutes.
 const MINUTE_MS: u64 = 60_000;
 
 /// The writes for the services whose lines get other owners. With `leaves_out`, owners may name dead addresses that
 /// their records omit.
-pub(super) fn changed_owners(health_view: &SnapshotHealth<'_>, leaves_out: bool) -> Writes {
+pub(super) fn changed_owners(
+    health_view: &SnapshotHealth<'_>,
+    advices: &Advices,
+    leaves_out: bool,
+) -> Writes {
     let (snapshot, mut writes) = (health_view.snapshot, Writes::default());
     let sites = snapshot.all_sites();
     let nobody = Owners::default();
@@ -31,17 +37,20 @@ pub(super) fn changed_owners(health_view: &SnapshotHealth<'_>, leaves_out: bool)
         }
         let stored: Option<&Stored<Owners>> = snapshot.owners.get(name);
         let before = stored.map_or(&nobody, |stored| &stored.document);
-        let mut after = assign(service, &sites, health_view, before, health_view.now_ms);
+        let (advice, now_ms) = (advices.of(name), health_view.now_ms);
+        let mut after = assign_with(service, &sites, health_view, before, advice, now_ms);
         if !leaves_out {
             after.leave_nothing_out();
         }
         if after == *before {
             continue;
         }
-        let moves = moves(before, &after);
-        let sentences = moves.iter().map(sentence).chain(waits(before, &after));
-        news.extend(sentences.map(|it| (service, it)));
-        moved.extend(moves);
+        news.extend(
+            line_news(before, &after)
+                .into_iter()
+                .map(|it| (service, it)),
+        );
+        moved.extend(moves(before, &after));
         let revision = revision_of(&stored.cloned());
         let key = keys::owners(&service.name);
         writes.documents.push((key, revision, Some(encode(&after))));
@@ -69,8 +78,13 @@ pub(super) fn next_decision_ms(
             }
         });
     let services = snapshot.services.values().map(|it| &it.document);
-    let choices = services.filter_map(|service| match (service.fail_back, service.fastest) {
-        (_, Some(fastest)) => Some(now_ms + fastest.hold_ms.clamp(WAITING_MS, LATENCY_MS)),
+    let hold_ms = |it: &Service| {
+        it.fastest
+            .map(|it| it.hold_ms)
+            .or(it.policy.as_ref().map(|it| it.hold_ms))
+    };
+    let choices = services.filter_map(|service| match (service.fail_back, hold_ms(service)) {
+        (_, Some(hold_ms)) => Some(now_ms + hold_ms.clamp(WAITING_MS, LATENCY_MS)),
         (FailBack::Window { .. }, _) => Some((now_ms + 1).next_multiple_of(MINUTE_MS)),
         _ => None,
     });
@@ -107,38 +121,8 @@ fn line_events(news: Vec<(&Service, String)>) -> Vec<(EventKind, String)> {
     texts.map(|text| (EventKind::Line, text)).collect()
 }
 
-fn sentence(moved: &Move) -> String {
-    let Move {
-        line, family, why, ..
-    } = moved;
-    let to = joined(&moved.to);
-    if moved.from.is_empty() {
-        return format!("{line} ({family}) is served by {to}");
-    }
-    let from = joined(&moved.from);
-    format!("{line} ({family}) goes from {from} to {to}: {why}")
-}
-
-/// A sentence for each line that begins to wait for a fail-back.
-fn waits(before: &Owners, after: &Owners) -> Vec<String> {
-    let mut sentences = Vec::new();
-    for (line, families) in &after.lines {
-        for (family, owner) in families {
-            let has_waited = before
-                .of(line, *family)
-                .is_some_and(|it| !it.waits_for.is_empty());
-            if !has_waited && !owner.waits_for.is_empty() {
-                let to = joined(&owner.waits_for);
-                sentences.push(format!("{line} ({family}) waits for its fail-back to {to}"));
-            }
-        }
-    }
-    sentences
-}
-
 #[cfg(test)]
 mod tests {
-    use portolan_dns::{Family, LineCode, SiteCode};
     use serde_json::json;
 
     use super::*;
@@ -151,23 +135,13 @@ mod tests {
             serde_json::from_value(service).unwrap()
         };
         let services: Vec<Service> = (0..100).map(service).collect();
-        let moved = |service| {
-            let codes = |code| vec![SiteCode::parse(code).unwrap()];
-            let moved = Move {
-                line: LineCode::default_line(),
-                family: Family::Ipv4,
-                from: codes("sh"),
-                to: codes("bj"),
-                why: "sh is down".into(),
-            };
-            (service, sentence(&moved))
-        };
+        let sentence = "default (ipv4) goes from sh to bj: sh is down";
+        let moved = |service| (service, sentence.to_owned());
         let few: Vec<_> = services[..2].iter().map(moved).collect();
         let texts = |moved| -> Vec<String> {
             let events: Vec<_> = line_events(moved);
             events.into_iter().map(|(_, text)| text).collect()
         };
-        let sentence = "default (ipv4) goes from sh to bj: sh is down";
         assert_eq!(
             texts(few),
             [format!("s000: {sentence}"), format!("s001: {sentence}")]

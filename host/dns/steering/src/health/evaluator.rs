@@ -10,6 +10,7 @@ use portolan_consensus::{Feature, Space, Txn, Worker};
 use portolan_dns::{LineCode, SiteCode};
 use portolan_lines::SiteState;
 use portolan_lines::targets::{Target, TargetId};
+use portolan_policies::{Advices, Policies};
 use portolan_steering_store::{EventKind, SnapshotHealth, SteeringError, SteeringSnapshot};
 use portolan_types::{Revision, now_ms};
 use tokio::time::{sleep, timeout};
@@ -41,6 +42,7 @@ struct AssignmentCache {
     again_ms: u64,
     /// Whether the owners could name addresses that are left out.
     leaves_out: bool,
+    advices: Advices,
 }
 
 /// Documents to write, and their events.
@@ -57,6 +59,7 @@ pub(super) struct Writes {
 pub(crate) struct Evaluator<'a> {
     pub(crate) monitor: &'a HealthMonitor,
     pub(crate) meter: &'a Meter,
+    pub(crate) policies: &'a Policies,
 }
 
 impl Evaluator<'_> {
@@ -118,14 +121,17 @@ impl Evaluator<'_> {
         }
         let leaves_out = store.member.has_feature(Feature::AddressHealth);
         let is_current = now_ms() < cache.again_ms && leaves_out == cache.leaves_out;
-        if snapshot.has_same_decisions(&cache.snapshot) && is_current {
+        let advices = self.policies.advices();
+        if snapshot.has_same_decisions(&cache.snapshot) && is_current && advices.is(&cache.advices)
+        {
             cache.is_settled = true;
             return Ok(());
         }
         let addresses = snapshot.addresses();
         let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
-        self.write(changed_owners(&health_view, leaves_out)).await?;
-        cache.leaves_out = leaves_out;
+        self.write(changed_owners(&health_view, &advices, leaves_out))
+            .await?;
+        (cache.leaves_out, cache.advices) = (leaves_out, advices);
         cache.again_ms = next_decision_ms(&snapshot, &cache.targets, health_view.now_ms).min(
             next_return_ms(&snapshot, &cache.targets, health_view.now_ms),
         );

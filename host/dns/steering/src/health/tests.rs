@@ -116,7 +116,7 @@ impl Leader {
         self.store(writes);
         let addresses = self.snapshot.addresses();
         let health_view = SnapshotHealth::new(&self.snapshot, &addresses, self.now_ms);
-        let owners = changed_owners(&health_view, true);
+        let owners = changed_owners(&health_view, &portolan_policies::Advices::default(), true);
         self.store(owners);
         written
     }

@@ -6,6 +6,7 @@ mod fast_time;
 pub(crate) mod fixtures;
 mod hosts;
 mod level_2;
+mod level_2_policies;
 mod level_2_uplinks;
 mod lines;
 mod lying_provider;

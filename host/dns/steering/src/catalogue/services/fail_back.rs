@@ -10,7 +10,7 @@ use portolan_types::Revision;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Services, no_service, service_name};
+use super::{Services, service_name};
 
 /// What a fail-back has released.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -31,7 +31,7 @@ impl Services {
         let name = service_name(name)?;
         until_settled(|| async {
             let service = self.load_expected(&name, revision).await?;
-            service.ok_or_else(|| no_service(&name))?;
+            service.ok_or_else(|| SteeringError::no_service(&name))?;
             let Some(stored) = self.store.load_owners(&name, Linearizable).await? else {
                 return Ok(ReleasedLines::default());
             };

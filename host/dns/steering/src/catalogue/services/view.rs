@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::Stored;
 use portolan_dns::{BindingName, DomainName, Family, LineCode, SiteCode};
-use portolan_lines::{Health, Intent, Service, Site, SiteHealth, SiteState};
+use portolan_lines::{Figures, Health, Intent, PolicyStatus, Service, Site, SiteHealth, SiteState};
 use portolan_steering_store::{SnapshotHealth, SteeringError};
 use portolan_types::{Revision, now_ms};
 use schemars::JsonSchema;
@@ -31,6 +31,12 @@ pub struct ServiceView {
     pub health: BTreeMap<SiteCode, BTreeMap<Family, FamilyHealth>>,
     /// Which clients get no healthy address, why, and what to do.
     pub trouble: Option<String>,
+    /// The failure or the warnings of its policy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy_status: Option<PolicyStatus>,
+    /// The reported figures that count now.
+    #[serde(default, skip_serializing_if = "Figures::is_empty")]
+    pub figures: Figures,
     /// The document's revision, for `ETag` and `If-Match`.
     #[serde(skip)]
     pub revision: Revision,
@@ -54,6 +60,9 @@ pub struct OwnerView {
     /// The sites that have recovered, and get the line at the next fail-back; the best first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits_for: Vec<SiteCode>,
+    /// The weights that the service's policy has given the sites.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub weights: BTreeMap<SiteCode, u32>,
 }
 
 impl Services {
@@ -69,6 +78,7 @@ impl Services {
             let families = families.into_iter().map(|(family, owner)| {
                 let listing = sites.iter().filter(|site| service.is_listed(&line, site));
                 let owner = OwnerView {
+                    weights: owner.policy_weights().cloned().unwrap_or_default(),
                     sites: owner.sites.iter().map(ToString::to_string).collect(),
                     since_ms: owner.since_ms,
                     why: owner.why,
@@ -85,6 +95,8 @@ impl Services {
         Ok(ServiceView {
             trouble: snapshot.why_unserved(&service, &sites, &health_view),
             health: health_at_sites(&service, &sites, &health_view),
+            policy_status: portolan_policies::status(&snapshot, &service).cloned(),
+            figures: portolan_policies::figures(&snapshot, &service, now_ms()),
             domain: service.domain().ok(),
             provider: provider.map(|(name, _)| name),
             served_by: served_by.collect(),

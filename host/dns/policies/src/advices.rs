@@ -1,0 +1,22 @@
+//! The last words of all policies.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portolan_lines::Advice;
+
+/// The last advice for each service that has one. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct Advices(pub(crate) Arc<BTreeMap<String, Arc<Advice>>>);
+
+impl Advices {
+    /// The advice for a service.
+    pub fn of(&self, service: &str) -> &Advice {
+        self.0.get(service).map_or(&Advice::Pending, Arc::as_ref)
+    }
+
+    /// Whether these are the very same as `other`, which proves that no advice has changed.
+    pub fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}

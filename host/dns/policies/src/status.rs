@@ -1,0 +1,99 @@
+//! The failures and warnings of policies. The leader stores them, so that every member can tell them.
+
+use std::collections::BTreeMap;
+
+use portolan_consensus::documents::LostRace as _;
+use portolan_lines::{PolicyStatus, Service};
+use portolan_steering_store::{
+    EventKind, SteeringError, SteeringSnapshot, SteeringStore, delete_if, keys, put_if, revision_of,
+};
+use portolan_types::{Trouble, TroubleKind, now_ms};
+
+/// The warnings of a call, or why it has failed.
+pub(crate) type Outcome = Result<Vec<String>, String>;
+
+/// The failure or the warnings of a service's policy. None if there is nothing to tell.
+pub fn status<'s>(stored: &'s SteeringSnapshot, service: &Service) -> Option<&'s PolicyStatus> {
+    service.policy.as_ref()?;
+    Some(&stored.policy_statuses.get(service.name.as_str())?.document)
+}
+
+/// A trouble for each service whose policy fails.
+pub fn troubles(stored: &SteeringSnapshot) -> Vec<Trouble> {
+    let trouble = |name: &String| {
+        let status = status(stored, &stored.services.get(name)?.document)?;
+        let failure = status.failure.as_ref()?;
+        let message = format!(
+            "the policy of the service {name} fails, so the built-in rule decides: {failure}"
+        );
+        Some(Trouble::new(TroubleKind::PolicyFailed, name, message).since(status.failing_since_ms?))
+    };
+    stored.policy_statuses.keys().filter_map(trouble).collect()
+}
+
+/// Stores what the last calls tell, and deletes the statuses of services without a policy. A service without an outcome
+/// keeps its status, so a trouble outlasts a change of the leader.
+pub(crate) async fn store_all(
+    store: &SteeringStore,
+    stored: &SteeringSnapshot,
+    outcomes: &BTreeMap<&str, &Outcome>,
+) -> Result<(), SteeringError> {
+    for (name, outcome) in outcomes {
+        store_one(store, stored, name, outcome).await?;
+    }
+    for (name, status) in &stored.policy_statuses {
+        if stored
+            .services
+            .get(name)
+            .is_none_or(|it| it.document.policy.is_none())
+        {
+            let txn = delete_if(format!("{}{name}", keys::POLICY_STATUSES), status.modified);
+            unless_overtaken(store.commit(txn).await.map_err(SteeringError::from))?;
+        }
+    }
+    Ok(())
+}
+
+async fn store_one(
+    store: &SteeringStore,
+    stored: &SteeringSnapshot,
+    name: &str,
+    outcome: &Outcome,
+) -> Result<(), SteeringError> {
+    let current = stored.policy_statuses.get(name).cloned();
+    let (key, read) = (
+        format!("{}{name}", keys::POLICY_STATUSES),
+        revision_of(&current),
+    );
+    let before = current.map(|it| it.document).unwrap_or_default();
+    let mut after = PolicyStatus::default();
+    match outcome {
+        Ok(warnings) => after.warnings.clone_from(warnings),
+        Err(reason) => {
+            after.failure = Some(reason.clone());
+            after.failing_since_ms = before.failing_since_ms.or(Some(now_ms()));
+        }
+    }
+    if after == before {
+        return Ok(());
+    }
+    let text = match (&before.failure, &after.failure) {
+        (None, Some(failure)) => Some(format!("{name}: its policy fails: {failure}")),
+        (Some(_), None) => Some(format!("{name}: its policy works again")),
+        _ => None,
+    };
+    let txn = match after == PolicyStatus::default() {
+        true => delete_if(key, read),
+        false => put_if(key, read, &after),
+    };
+    let event = text.map(|text| (EventKind::Line, text));
+    unless_overtaken(store.events().commit(txn, event.as_slice()).await)
+}
+
+/// A write that was based on an old snapshot is no failure: the new snapshot starts another pass.
+fn unless_overtaken<T>(written: Result<T, SteeringError>) -> Result<(), SteeringError> {
+    match written {
+        Err(error) if !error.is_lost_race() => Err(error),
+        _ => Ok(()),
+    }
+}
