@@ -1,0 +1,162 @@
+//! `portolan plugin run` and `test` for a steering policy.
+
+mod snapshots;
+
+use std::path::Path;
+
+use portolan_sandbox::steering::{Proposal, Share, Snapshot, SteeringPolicy};
+use portolan_sandbox::{CallError, Plugin, PluginKind, PolicyError};
+use serde_json::{Value, json};
+
+use crate::account::{AccountFlags, cache_dir, sandbox};
+use crate::error::{AuthorError, BINDING};
+use crate::recording::read_json;
+
+/// How many services the suite generates.
+const SERVICES: u64 = 100;
+/// How often a policy may change its own proposal before it counts as flapping.
+const ROUNDS: usize = 5;
+
+/// The proposal for the snapshot in a file, for people and as JSON.
+pub(crate) async fn steer(
+    account: &AccountFlags,
+    snapshot: &Path,
+) -> Result<(String, Value), AuthorError> {
+    let plugin = account.load(&sandbox(cache_dir())?).await?;
+    let (policy, settings) = validated(account, &plugin).await?;
+    let proposal = policy.steer(&read_json(snapshot)?, &settings).await?;
+    let mut lines = vec!["the proposal is valid".to_owned()];
+    lines.extend(proposal.assignments.iter().map(|it| {
+        let owners = it
+            .owners
+            .iter()
+            .map(|it| format!("{} (weight {})", it.site, it.weight));
+        format!(
+            "{}: {}: {}",
+            it.line,
+            Vec::from_iter(owners).join(", "),
+            it.reason
+        )
+    }));
+    lines.extend(proposal.warnings.iter().map(|it| format!("warning: {it}")));
+    Ok((lines.join("\n"), json!(proposal)))
+}
+
+/// The conformance suite. For each generated service, a proposal must be valid, be the same in a second call, and settle
+/// when it is carried out. A policy may call a snapshot unusable, but not all of them.
+pub(crate) async fn test(account: &AccountFlags) -> Result<(String, Value), AuthorError> {
+    let plugin = account.load(&sandbox(cache_dir())?).await?;
+    if plugin.kind() == PluginKind::DnsProvider {
+        return Err(AuthorError::Argument("name a zone with --zone".to_owned()));
+    }
+    let (policy, settings) = validated(account, &plugin).await?;
+    let (mut unusable, mut last_refusal) = (0, String::new());
+    for seed in 0..SERVICES {
+        let mut snapshot = snapshots::generate(seed);
+        match examine(&policy, &settings, &mut snapshot).await {
+            Ok(()) => {}
+            Err(Fault::Call(
+                error @ CallError::Policy {
+                    error: PolicyError::Unusable(_),
+                    ..
+                },
+            )) => {
+                (unusable, last_refusal) = (unusable + 1, error.to_string());
+            }
+            Err(fault) => return Err(failed(&fault, &snapshot)),
+        }
+    }
+    if unusable == SERVICES {
+        let text =
+            format!("the suite fails: the policy can use none of its snapshots: {last_refusal}");
+        return Err(AuthorError::Argument(text));
+    }
+    let mut text =
+        format!("the plugin passes the conformance suite, with {SERVICES} generated services");
+    if unusable > 0 {
+        text += &format!("\nit cannot use {unusable} of them: {last_refusal}");
+    }
+    Ok((
+        text,
+        json!({"passed": true, "services": SERVICES, "unusable": unusable}),
+    ))
+}
+
+async fn validated(
+    account: &AccountFlags,
+    plugin: &Plugin,
+) -> Result<(SteeringPolicy, Value), AuthorError> {
+    let (policy, settings) = (plugin.steering(BINDING), account.settings(plugin).into());
+    policy.validate(&settings).await?;
+    Ok((policy, settings))
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Fault {
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error("two calls with the same input give different proposals")]
+    Varies,
+    #[error(
+        "it does not settle: after {ROUNDS} of its own proposals were carried out, it still moves lines"
+    )]
+    Flaps,
+}
+
+/// After a fault, `snapshot` is the one that shows it.
+async fn examine(
+    policy: &SteeringPolicy,
+    settings: &Value,
+    snapshot: &mut Snapshot,
+) -> Result<(), Fault> {
+    let mut proposal = policy.steer(snapshot, settings).await?;
+    if proposal != policy.steer(snapshot, settings).await? {
+        return Err(Fault::Varies);
+    }
+    for _ in 0..=ROUNDS {
+        if !carry_out(proposal, snapshot) {
+            return Ok(());
+        }
+        proposal = policy.steer(snapshot, settings).await?;
+    }
+    Err(Fault::Flaps)
+}
+
+/// Gives the lines their proposed owners, as the daemon would. Returns whether that has changed any.
+fn carry_out(proposal: Proposal, snapshot: &mut Snapshot) -> bool {
+    let mut has_changed = false;
+    for assignment in proposal.assignments {
+        let mut owners = assignment.owners;
+        owners.sort_by(|one, other| one.site.cmp(&other.site));
+        if let [Share { weight, .. }] = &mut owners[..] {
+            *weight = 100;
+        }
+        let line = snapshot
+            .lines
+            .iter_mut()
+            .find(|it| it.code == assignment.line);
+        if let Some(line) = line.filter(|it| !it.pinned && it.owners != owners) {
+            (line.owners, has_changed) = (owners, true);
+        }
+    }
+    has_changed
+}
+
+/// Keeps the snapshot, so that the author can repeat the call.
+fn failed(fault: &Fault, snapshot: &Snapshot) -> AuthorError {
+    let keep = || {
+        let file = tempfile::Builder::new()
+            .prefix("snapshot-")
+            .suffix(".json")
+            .tempfile()?;
+        std::fs::write(&file, format!("{:#}\n", json!(snapshot)))?;
+        std::io::Result::Ok(file.keep()?.1)
+    };
+    AuthorError::Argument(match keep() {
+        Ok(file) => format!(
+            "the suite fails: {fault}; `portolan plugin run FILE steer --snapshot {}` repeats the call",
+            file.display()
+        ),
+        Err(error) => format!("the suite fails: {fault}; its snapshot cannot be kept: {error}"),
+    })
+}
