@@ -3,6 +3,7 @@
 
 # The plugins in Rust. The build of host/wasm/included finds them in the same way, and embeds them in the program.
 PLUGINS   := $(patsubst plugins/%/src/manifest.json,%,$(wildcard plugins/*/src/manifest.json))
+GUESTS    := sandbox-guest sandbox-guest-notifier sandbox-guest-policy sandbox-guest-steering
 DIST      := plugins/dist
 WASM      := wasm32-wasip2
 # One process per test where cargo-nextest is installed, cargo's own runner otherwise.
@@ -29,7 +30,7 @@ export PROPTEST_RNG_SEED ?= 1
 test: export PORTOLAN_FAULTS_SEED ?= $(PROPTEST_RNG_SEED)
 
 .PHONY: $(SUITES) program daemon screenshots openapi package package-test upgrade-test install-test
-.PHONY: check touched-tests rust-tests both-runs other-programs python-packages client-tools
+.PHONY: go-plugins check touched-tests rust-tests both-runs other-programs python-packages client-tools
 .PHONY: run test conformance examples wit fuzz doc sdk fixtures simulate faults bench gate lint format licences linters plugins guests targets packages powerdns valkey fmt clean
 
 ## Build everything and start a group of one on 127.0.0.1:8420, its data in ./portolan-data, that also
@@ -55,7 +56,7 @@ test:
 	@tests/setup.sh skipped
 
 # Tests get no MAKEFLAGS, because some run make and read what it prints.
-rust-tests: daemon guests python-packages
+rust-tests: daemon guests go-plugins python-packages
 	PORTOLAN_SANDBOX_CACHE_DIR=target/debug/compiled-plugins target/debug/portolan plugin compile $(DIST)
 ifeq ($(RUNNER),test)
 	MAKEFLAGS= $(TESTING) cargo test --workspace $(WRAPPER)
@@ -126,7 +127,7 @@ program: targets
 	cargo build --workspace $(WRAPPER) --bin portolan $(patsubst %,--test %,$(or $(FIRST),command))
 
 ## The conformance suite of the providers, or of one: `make conformance PROVIDER=alidns`.
-conformance: packages plugins
+conformance: packages plugins go-plugins
 	cargo $(RUNNER) --workspace --test command --test conformance $(PROVIDER)
 
 ## The example plugins in all languages, built as their authors would. `make test` has the one in Rust.
@@ -146,7 +147,7 @@ wit: packages
 ## is kept in the corpus, target/fuzz, and fails every later run. Needs a C++ compiler.
 fuzz:
 	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/fuzz/rustc.sh cargo build --workspace --bin fuzz --features portolan-fuzz/libfuzzer
-	@for target in $(or $(TARGETS),manifest component url dns dyndns json text zone import time state lines networks form search); do echo "$$target"; \
+	@for target in $(or $(TARGETS),manifest component url dns dyndns json text zone import time state lines networks form search index); do echo "$$target"; \
 	  target/debug/fuzz target/fuzz/$$target -artifact_prefix=target/fuzz/$$target/ -verbosity=0 -print_funcs=0 \
 	    -print_final_stats=1 -timeout=10 -max_total_time=$(or $(SECONDS),60) || exit; done
 
@@ -231,9 +232,13 @@ plugins: targets
 	@for plugin in $(PLUGINS); do \
 	  cp -u "target/$(WASM)/plugin/portolan_$$(echo $$plugin | tr - _).wasm" $(DIST)/$$plugin.wasm; done
 
-## The two plugins that misbehave in the tests. With the others, so that no dependency gets other features.
+## The provider in Go, into target/go-plugins. It is compiled once here, and not by each test that loads it.
+go-plugins: program
+	tests/go-plugins.sh
+
+## The plugins that misbehave in the tests. With the others, so that no dependency gets other features.
 guests: plugins
-	cargo build --target $(WASM) --profile plugin $(patsubst %,-p portolan-%,$(PLUGINS) sandbox-guest sandbox-guest-policy)
+	cargo build --target $(WASM) --profile plugin $(patsubst %,-p portolan-%,$(PLUGINS) $(GUESTS))
 
 ## A .deb, an .rpm and an SBOM, in target/dist. `make package FORMATS=deb` needs no rpmbuild.
 package: targets

@@ -30,6 +30,7 @@ def dns(api):
     api.all("put_record_set patch_record_set pause_record_set resume_record_set get_record_set list_record_sets")
     api.all("delete_record_set edit_desired_records")
     api.send("fail_back_service")
+    api.send("report_figures")
     api.send("force_site_up_or_down", query={"to": "up"})
     api.all("get_health_checks_of_each_voter get_health_of_each_line plan_zones verify_services apply_zones_now")
     eventually("a change", lambda: api.send("get_history_of_zone")["changes"])

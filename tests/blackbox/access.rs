@@ -19,7 +19,7 @@ const REQUIRED: &str = "[access]\nrequired = true\n";
 /// How a command ended.
 pub(crate) struct Ran {
     pub(crate) code: Option<i32>,
-    stdout: String,
+    pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 

@@ -5,6 +5,7 @@ mod endless_list;
 mod host_names;
 mod outcome;
 mod own_lines;
+mod provider_access;
 mod quota;
 mod two_providers;
 mod webhooks;

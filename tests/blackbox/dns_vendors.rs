@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use portolan_tests::{Client, FrontedPowerDns, NameServer, Port, built_plugins, eventually};
 use portolan_vendors::{
     AliStub, Binding, CloudflareStub, DigitalOcean, DnspodStub, Front, Hetzner, Huawei, Moto,
-    Vendor,
+    RecordService, Vendor,
 };
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -119,8 +119,13 @@ stories! {
     hetzner: Front::start(Hetzner::new()).await;
     dnspod: DnspodStub::start("AKIDz8krbsJ5yKBZQpn74WFkmLPx3", "secret", &["example.com"]).await;
     huaweicloud: Front::start(Huawei::new()).await;
+    volcengine: Front::start(RecordService::volcengine()).await;
+    baidu: Front::start(RecordService::baidu()).await;
+    jdcloud: Front::start(RecordService::jdcloud()).await;
     route53: Moto::start().await;
     rfc2136_bind: NameServer::bind().await;
     rfc2136_knot: NameServer::knot().await;
+    google: Front::start(portolan_vendors::Google::new()).await;
+    azure: Front::start(portolan_vendors::Azure::default()).await;
     rfc2136_powerdns: NameServer::powerdns().await;
 }

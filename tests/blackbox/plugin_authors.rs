@@ -30,7 +30,7 @@ async fn service(folder: &Path) -> (Child, String, String) {
 }
 
 /// Starts a plugin `acme` with these flags, and runs its tests. Returns its folder, and what they have printed.
-async fn started(home: &Path, flags: &str) -> (PathBuf, String) {
+pub(crate) async fn started(home: &Path, flags: &str) -> (PathBuf, String) {
     let folder = home.join("acme");
     ran(&format!("plugin new {flags} {}", folder.display()), &[])
         .await
@@ -178,6 +178,18 @@ async fn new_policies_make_valid_plans() {
         let home = TempDir::new().unwrap();
         let (_, said) = started(home.path(), &format!("--policy --lang {language}")).await;
         assert!(said.contains("from 16384 to 0\nslots 100-8291: "), "{said}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "compiling them takes minutes: `make examples`"]
+async fn new_steering_policies_pass_the_suite() {
+    for language in ["rust", "python"] {
+        let home = TempDir::new().unwrap();
+        let flags = format!("--world steering-policy --lang {language}");
+        let (_, said) = started(home.path(), &flags).await;
+        assert!(said.contains("default: bj (weight 100)"), "{said}");
+        assert!(said.contains("passes the conformance suite"), "{said}");
     }
 }
 

@@ -20,8 +20,13 @@ const CONFLICT: Option<i32> = Some(4);
 
 /// The plugin `alidns` in this version, with another manifest.
 pub(crate) fn alidns(version: &str, change: impl FnOnce(&mut Value)) -> Vec<u8> {
+    changed("alidns", version, change)
+}
+
+/// The same for any included plugin.
+pub(crate) fn changed(plugin: &str, version: &str, change: impl FnOnce(&mut Value)) -> Vec<u8> {
     const BEGINNING: &[u8] = b"portolan:manifest{";
-    let mut component = fs::read(built_plugins().join("alidns.wasm")).unwrap();
+    let mut component = fs::read(built_plugins().join(format!("{plugin}.wasm"))).unwrap();
     let mut windows = component.windows(BEGINNING.len());
     let at = windows.position(|window| window == BEGINNING).unwrap();
     let at = at + BEGINNING.len() - 1;

@@ -142,6 +142,22 @@ async fn a_file_takes_the_place_of_an_included_plugin_which_is_held_when_the_fil
     // As after an upgrade from a release whose plugins were files.
     fs::remove_file(directory.join("alidns.wasm")).unwrap();
     are_versions(&client, &["ready 0.0.9", "held 0.1.0 included"]).await;
+    let running = runs(&client, "0.0.9").await["digest"].take();
+    let decline = format!(
+        "plugin accept alidns --digest {:.12}",
+        running.as_str().unwrap()
+    );
+    ask(&member, &decline).await.done();
+    are_versions(&client, &["ready 0.0.9"]).await;
+
+    // Without a record of that choice, it is offered again.
+    ask(&member, "dns provider delete ali").await.done();
+    ask(&member, "plugin delete alidns").await.done();
+    put(&directory, "alidns.wasm", &alidns("0.0.9", |_| ()));
+    in_state(&client, "alidns.wasm", "ready").await;
+    bind(&client, "ali", &binding("http://127.0.0.1:1")).await;
+    fs::remove_file(directory.join("alidns.wasm")).unwrap();
+    are_versions(&client, &["ready 0.0.9", "held 0.1.0 included"]).await;
     ask(&member, "plugin accept alidns").await.done();
     are_versions(&client, &["ready 0.1.0 included"]).await;
     ask(&member, "plugin rollback alidns").await.done();

@@ -10,17 +10,31 @@
     reason = "helpers of tests fail like tests"
 )]
 
+/// The first statement of a provider's test: returns if the provider [is missing](account::is_missing).
+macro_rules! needs_plugin {
+    ($provider:ident) => {
+        if crate::account::is_missing(stringify!($provider)) {
+            return;
+        }
+    };
+}
+
 mod account;
+mod azure_details;
 mod contract;
 mod digitalocean_details;
 mod frozen;
+mod google_details;
 mod nested_lines;
 mod peculiarities;
+mod record_services;
 mod trouble;
+mod westcn_details;
 
 use portolan_tests::{FrontedPowerDns, NameServer};
 use portolan_vendors::{
-    AliStub, CloudflareStub, DigitalOcean, DnspodStub, Front, Hetzner, Huawei, Moto,
+    AliStub, Azure, CloudflareStub, DigitalOcean, DnspodStub, Front, Google, Hetzner, Huawei, Moto,
+    RecordService, WestCn,
 };
 
 /// The tests of one provider: its name, how its service is started, and what it says that it cannot hold.
@@ -31,32 +45,38 @@ macro_rules! conformance {
 
             #[tokio::test(flavor = "multi_thread")]
             async fn keeps_the_contract() {
+                needs_plugin!($provider);
                 contract::keeps_the_contract(&$vendor, &$refused).await;
             }
 
             #[tokio::test(flavor = "multi_thread")]
             async fn reads_a_zone_of_more_than_a_thousand_sets() {
+                needs_plugin!($provider);
                 contract::reads_a_large_zone(&$vendor).await;
             }
 
             #[tokio::test(flavor = "multi_thread")]
             async fn leaves_alone_what_it_does_not_manage_and_what_others_changed() {
+                needs_plugin!($provider);
                 contract::leaves_others_alone(&$vendor).await;
             }
 
             #[tokio::test(flavor = "multi_thread")]
             async fn says_that_a_credential_is_wrong() {
+                needs_plugin!($provider);
                 trouble::wrong_credential(&$vendor).await;
             }
 
             #[tokio::test(flavor = "multi_thread")]
             async fn tells_trouble_in_reading_from_trouble_in_writing() {
+                needs_plugin!($provider);
                 trouble::reading(&$vendor).await;
                 trouble::writing(&$vendor).await;
             }
 
             #[tokio::test(flavor = "multi_thread")]
             async fn passes_on_what_a_throttling_service_asks_for() {
+                needs_plugin!($provider);
                 trouble::throttling(&$vendor).await;
             }
         }
@@ -89,7 +109,13 @@ conformance! {
     hetzner: Front::start(Hetzner::new()).await, refuses NOTHING;
     dnspod: DnspodStub::start("AKIDz8krbsJ5yKBZQpn74WFkmLPx3", "secret", &["example.com"]).await, refuses NOTHING;
     huaweicloud: Front::start(Huawei::new()).await, refuses ODD_TEXTS;
+    volcengine: Front::start(RecordService::volcengine()).await, refuses NOTHING;
+    baidu: Front::start(RecordService::baidu()).await, refuses NOTHING;
+    jdcloud: Front::start(RecordService::jdcloud()).await, refuses [record_services::long_text().as_str()];
     route53: Moto::start().await, refuses NOTHING;
+    google: Front::start(Google::new()).await, refuses NOTHING;
+    azure: Front::start(Azure::default()).await, refuses [ODD_TEXTS[1]];
+    westcn: Front::start(WestCn::default()).await, refuses [ODD_TEXTS[0], ODD_TEXTS[1], TRIMMED_TEXTS[1]];
     rfc2136_bind: NameServer::bind().await, refuses NOTHING;
     rfc2136_knot: NameServer::knot().await, refuses NOTHING;
     rfc2136_powerdns: NameServer::powerdns().await, refuses NOTHING;

@@ -20,6 +20,7 @@ mod daemon;
 mod directory;
 mod disk;
 mod etcd;
+mod forward_proxy;
 mod fronted_powerdns;
 mod in_process;
 mod isps;
@@ -57,6 +58,7 @@ pub use directory::{
 };
 pub use disk::Disk;
 pub use etcd::Etcd;
+pub use forward_proxy::ForwardProxy;
 pub use fronted_powerdns::FrontedPowerDns;
 pub use in_process::InProcess;
 pub use isps::{Isp, Isps, Origin};

@@ -67,6 +67,7 @@ impl Plugin {
             hosts: hosts.into_iter().map(Into::into).collect(),
             // Practically no rate limit: nobody else uses these services.
             calls_per_second: NonZeroU32::new(100_000),
+            access: Default::default(),
         };
         let provider = PluginProviders(self.plugins.clone()).connect(account);
         provider.unwrap_or_else(|error| panic!("the binding does not fit: {error}"))

@@ -79,6 +79,12 @@ async fn the_host_hashes_and_signs() {
             "digest <key raw>+GET",
             &*hex::encode(Sha512::digest(format!("{SECRET}+GET"))),
         ),
+        // RFC 1321, A.5, and RFC 2202, 2.
+        ("md5 abc", "900150983cd24fb0d6963f7d28e17f72"),
+        (
+            "md5 <signer raw>|what do ya want for nothing?",
+            "750c783e6ab0b503eaa86e310a5db738",
+        ),
         // RFC 4231, 4.3, and RFC 8032, 7.1.
         (
             "hmac <signer raw>|what do ya want for nothing?",
@@ -129,11 +135,11 @@ async fn a_credential_goes_only_where_manifest_and_grants_say() {
         ),
         (
             "send-parts GET URL/<key hex>",
-            "has a credential before its query",
+            "this is the plugin's mistake",
         ),
         (
             "send-parts GET http://<key hex>.evil.test/?",
-            "has a credential before its query",
+            "has a credential before its path",
         ),
         (
             "send-parts GET https://evil.test/?<key form>",
@@ -188,6 +194,9 @@ async fn signatures_are_no_oracle_for_the_key() {
         ("hmac <signer raw>|||||||||", "1 to 8 steps, not 9"),
         // The hash of a long key is as good as the key (RFC 2104, 2).
         ("digest <signer raw>", "`signer` with the use `digest`"),
+        ("md5 <signer raw>", "`signer` with the use `digest`"),
+        ("md5 <key raw>|x", "`key` with the use `hmac`"),
+        ("repeat 11 md5 abc", "has used up its 10 signatures"),
         ("hmac <private raw>|x", "`private` with the use `hmac`"),
         ("hmac known|<key raw>", "`key` with the use `hmac`"),
         ("sign-with signer", "`signer` with the use `sign`"),

@@ -55,6 +55,8 @@ const LOCAL: &[&str] = &[
     "plugin verify",
     "plugin push",
     "plugin pull",
+    "plugin index",
+    "plugin search",
     "plugin new",
     "plugin wit",
     "plugin build",

@@ -283,7 +283,11 @@ async fn start(
         repeat_ms: config.steering.alarm_repeat_ms,
     };
     let steering = Steering::new(member.clone(), ports, config.steering, &registry)?;
+    steering.policies.use_plugins(plugins.clone());
+    let sender = Sender::new(config.notify)?.with_plugins(plugins.clone());
+    let webhooks = Webhooks::new(member.clone(), sender);
     trust.used_by(Arc::new(PluginUsers {
+        webhooks: webhooks.clone(),
         steering: Arc::clone(&steering),
         shards: Arc::clone(&shards),
     }));
@@ -296,7 +300,6 @@ async fn start(
         steering: Arc::clone(&steering),
         shards: Arc::clone(&shards),
     };
-    let webhooks = Webhooks::new(member.clone(), Sender::new(config.notify)?);
     let state = ApiState {
         adoption: portolan_adoption::Adoption::new(&steering),
         lines: nameserver.as_ref().map(Nameserver::lines),

@@ -1,4 +1,5 @@
-//! Who uses plugins: accounts at DNS providers, and clusters that are balanced automatically.
+//! Who uses plugins: accounts at DNS providers, services with a policy, webhooks, and clusters that are balanced
+//! automatically.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -10,15 +11,21 @@ use portolan_plugins::{BrokenUser, PluginsError, Users};
 use portolan_sandbox::Plugin;
 use portolan_shards::Shards;
 use portolan_steering::Steering;
+use portolan_troubles::Webhooks;
 
 /// The users of plugins in this daemon.
 pub(crate) struct PluginUsers {
     pub(crate) steering: Arc<Steering>,
     pub(crate) shards: Arc<Shards>,
+    pub(crate) webhooks: Webhooks,
 }
 
 fn provider(name: impl Display) -> String {
     format!("the provider {name}")
+}
+
+fn service(name: impl Display) -> String {
+    format!("the service {name}")
 }
 
 fn cluster(name: impl Display) -> String {
@@ -38,8 +45,13 @@ impl Users for PluginUsers {
         let clusters = self.shards.automatics().await.map_err(failed)?;
         let clusters = clusters.into_iter();
         let clusters = clusters.map(|(name, it)| (it.policy, cluster(name)));
+        let webhooks = self.webhooks.plugin_users().await.map_err(failed)?;
+        let services = self.steering.policies.users().await.map_err(failed)?;
+        let services = services
+            .into_iter()
+            .map(|(name, it)| (it.plugin, service(name)));
         let mut users: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for (plugin, user) in bindings.chain(clusters) {
+        for (plugin, user) in bindings.chain(services).chain(clusters).chain(webhooks) {
             users.entry(plugin).or_default().push(user);
         }
         Ok(users)
@@ -52,7 +64,12 @@ impl Users for PluginUsers {
         let (bindings, clusters) = (bindings.into_iter(), clusters.into_iter());
         let bindings = bindings.map(|(name, reason)| (provider(name), reason));
         let clusters = clusters.map(|(name, reason)| (cluster(name), reason));
+        let services = self.steering.policies.try_version(version).await;
+        let services = services.map_err(failed)?.into_iter();
+        let services = services.map(|(name, reason)| (service(name), reason));
+        let webhooks = self.webhooks.try_plugin(version).await.map_err(failed)?;
         let broken = |(user, reason)| BrokenUser { user, reason };
-        Ok(bindings.chain(clusters).map(broken).collect())
+        let all = bindings.chain(services).chain(clusters).chain(webhooks);
+        Ok(all.map(broken).collect())
     }
 }

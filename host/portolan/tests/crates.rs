@@ -20,13 +20,13 @@ const CRATES: &str = "
     api/http api/client api/types api/desired api/console api/listener
     status/search status/troubles status/alerts
     dns/zone-files
-    dns/adoption dns/cocoa dns/cocoa-wire dns/steering dns/connections dns/changes dns/records dns/steering-store
+    dns/adoption dns/cocoa dns/cocoa-wire dns/steering dns/policies dns/connections dns/changes dns/records dns/steering-store
     dns/proposals dns/lines dns/verify dns/health dns/survivor dns/nameserver dns/dnssec dns/line-data dns/networks dns/model
     clusters/shards clusters/engine
-    wasm/included wasm/trust wasm/sandbox
+    wasm/included wasm/index wasm/trust wasm/sandbox
     group/kv group/access group/backup group/keyring group/consensus group/store group/transport
     wire/rdata wire/tsig wire/credentials
-    base/outbound base/tls base/seal base/trace base/tables base/text base/address base/types
+    base/outbound base/tls base/seal base/trace base/tables base/secret-file base/text base/address base/types
     histogram";
 
 /// Lines of product code in a crate. A larger crate should be split.

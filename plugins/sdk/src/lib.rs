@@ -22,6 +22,7 @@
 //! | [`message`] | the same for DNS messages |
 //! | [`Endpoint`] | the address of an API |
 //! | [`signing`] | hashes and timestamps for request signatures |
+//! | [`oauth`] | requests with an access token, and the login for it |
 //! | [`pages`] | paged lists |
 //! | [`names`] | zone-relative and absolute names |
 //! | [`lines`] | line codes |
@@ -30,6 +31,8 @@
 //! | [`sets`] | checks and comparisons of record sets |
 //! | [`records`] | `read` and `apply` for single records with weights, states or locks |
 //! | [`migration`] | the types of the policy interface, and helpers for making plans |
+//! | [`notify`] | notifiers, which deliver alarms |
+//! | [`steering`] | the types and the trait of steering policies, which [`export_steering!`] exports |
 
 #[doc(hidden)]
 pub mod bindings;
@@ -44,6 +47,8 @@ mod manifest;
 pub mod message;
 pub mod migration;
 pub mod names;
+pub mod notify;
+pub mod oauth;
 pub mod pages;
 mod policy;
 mod provider;
@@ -51,6 +56,7 @@ pub mod records;
 mod records_provider;
 pub mod sets;
 pub mod signing;
+pub mod steering;
 #[cfg(feature = "testing")]
 pub mod testing;
 

@@ -2,11 +2,20 @@
 //! the vendors' formats.
 //!
 //! Only the daemon knows the secret. A plugin writes a request in canonical form, lets the daemon
-//! compute [`Host::hmac`](crate::Host::hmac) over it, and puts the result into a header.
+//! compute [`Host::hmac`](crate::Host::hmac) over it, and puts the result into a header. [`V4`] does all of
+//! that for the variants of AWS Signature Version 4, and [`Draft`] a part of it for other signatures.
 
+mod body;
+mod draft;
+mod v4;
+
+pub use body::Body;
+pub use draft::{Draft, KEY_ID, SECRET, SESSION_TOKEN};
 use sha2::{Digest, Sha256};
+pub use v4::V4;
 
-use crate::http::encode;
+use crate::credentials::{Encoding, Hash, Part};
+use crate::{CredentialError, Host, http::encode};
 
 /// The few pairs of a request, ordered by name and value. A general sort would add more to a component.
 pub fn in_order<K: Ord>(pairs: impl IntoIterator<Item = (K, String)>) -> Vec<(K, String)> {
@@ -35,6 +44,28 @@ pub fn names(headers: &[(&str, String)]) -> String {
 /// A SHA-256 hash in lower-case hexadecimal digits.
 pub fn sha256_hex(data: &[u8]) -> String {
     hex(&Sha256::digest(data))
+}
+
+/// The same for a canonical request that may have a header whose whole value is `{{credential}}`, such as a session
+/// token. The daemon then computes the hash with that value, so the credential needs the use `digest`.
+///
+/// # Errors
+/// If the daemon refuses that.
+pub fn sha256_hex_with(
+    host: &dyn Host,
+    canonical_request: &str,
+    credential: &str,
+) -> Result<String, CredentialError> {
+    let Some((before, after)) = canonical_request.split_once(&format!(":{{{{{credential}}}}}\n"))
+    else {
+        return Ok(sha256_hex(canonical_request.as_bytes()));
+    };
+    let parts = [
+        Part::Text(format!("{before}:")),
+        Part::secret(credential, Encoding::Raw),
+        Part::Text(format!("\n{after}")),
+    ];
+    Ok(hex(&host.digest(Hash::Sha256, &parts)?))
 }
 
 /// Octets in lower-case hexadecimal digits.

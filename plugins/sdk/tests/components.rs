@@ -19,7 +19,17 @@ use wasmparser::{ComponentExternalKind, Parser, Payload};
 const MAX_BYTES: usize = 340_000;
 /// The same for providers that handle all record types.
 const MAX_BYTES_ALL_TYPES: usize = 400_000;
-const ALL_TYPES: [&str; 5] = ["powerdns", "cloudflare", "hetzner", "rfc2136", "route53"];
+const ALL_TYPES: [&str; 6] = [
+    "powerdns",
+    "cloudflare",
+    "google",
+    "hetzner",
+    "rfc2136",
+    "route53",
+];
+/// The same for providers that sign with a variant of Signature Version 4, and have weights and editions.
+const MAX_BYTES_WEIGHTS: usize = 370_000;
+const WEIGHTS: [&str; 2] = ["volcengine", "jdcloud"];
 /// What each code in a manifest's `lines` adds. A component holds its manifest twice, as a section and as data.
 const BYTES_PER_LINE: usize = 64;
 /// What every plugin may import: the parts of WASI that Rust's standard library uses. The daemon
@@ -51,6 +61,18 @@ const POLICY: Kind = Kind {
     imports: &["portolan:plugin/log@"],
 };
 
+const NOTIFIER: Kind = Kind {
+    world: "portolan:notify/notifier@0.1.0",
+    interface: "portolan:notify/notify@0.1.0",
+    ..PROVIDER
+};
+
+const STEERING: Kind = Kind {
+    world: "portolan:steering/steering-policy@0.1.0",
+    interface: "portolan:steering/policy@0.1.0",
+    ..POLICY
+};
+
 /// The components that ship, with the hosts that they request.
 const SHIPPED: &[(&str, &Kind, &[&str])] = &[
     ("powerdns", &PROVIDER, &[]),
@@ -64,11 +86,27 @@ const SHIPPED: &[(&str, &Kind, &[&str])] = &[
         &PROVIDER,
         &["dns.cn-north-4.myhuaweicloud.com"],
     ),
+    ("volcengine", &PROVIDER, &["dns.volcengineapi.com"]),
+    ("baidu", &PROVIDER, &["dns.baidubce.com"]),
+    ("jdcloud", &PROVIDER, &["domainservice.jdcloud-api.com"]),
     ("rfc2136", &PROVIDER, &[]),
     ("route53", &PROVIDER, &["route53.amazonaws.com"]),
+    (
+        "google",
+        &PROVIDER,
+        &["dns.googleapis.com", "oauth2.googleapis.com"],
+    ),
+    (
+        "azure",
+        &PROVIDER,
+        &["management.azure.com", "login.microsoftonline.com"],
+    ),
+    ("telegram", &NOTIFIER, &["api.telegram.org"]),
+    ("wecom", &NOTIFIER, &["qyapi.weixin.qq.com"]),
     ("even-slots", &POLICY, &[]),
     ("drain", &POLICY, &[]),
     ("hot-slots", &POLICY, &[]),
+    ("shed-load", &STEERING, &[]),
 ];
 
 /// What a component shows from outside.
@@ -91,6 +129,7 @@ fn every_component_is_small_modest_and_carries_its_manifest() {
         let lines: usize = lines.map(|lines| lines.len()).sum();
         let most = match ALL_TYPES.contains(&name) {
             true => MAX_BYTES_ALL_TYPES,
+            false if WEIGHTS.contains(&name) => MAX_BYTES_WEIGHTS,
             false => MAX_BYTES,
         };
         assert!(

@@ -99,6 +99,7 @@ async fn a_provider_in_go_uses_all_of_the_host_and_reads_an_answer_of_30_mb() {
         "cache: välue false",
         "credentials: [token]",
         "hmac: 4378c9a44d3c0fa2bf75f45292d9907170e3305cf8c3a763370b6427c5e72a66 <nil>",
+        "hmac-md5: 750c783e6ab0b503eaa86e310a5db738 <nil>",
         "digest: true <nil>",
         "sign: true",
         "goroutine: true",

@@ -19,7 +19,7 @@ pub(super) struct Kept {
 
 /// What operators set, as `PUT` requests. Nobody answers at these addresses.
 #[rustfmt::skip]
-fn documents() -> [(&'static str, Value); 9] {
+fn documents() -> [(&'static str, Value); 10] {
     [
         ("dns/providers/here", json!({"plugin": "local", "zones": ["example.test"]})),
         ("dns/providers/ali", json!({
@@ -46,6 +46,10 @@ fn documents() -> [(&'static str, Value); 9] {
         })),
         ("dns/webhooks/ops", json!({
             "url": "https://chat.example/hook", "format": "slack", "kinds": ["backup-failed"],
+        })),
+        ("dns/webhooks/robot", json!({
+            "plugin": "wecom", "hosts": ["http://127.0.0.1:1"], "kinds": ["backup-failed"],
+            "settings": {"endpoint": "http://127.0.0.1:1"}, "credentials": {"key": "a-key"},
         })),
         ("access/roles/shop", json!({
             "description": "for the shop",

@@ -3,7 +3,8 @@
 use std::{fs, path::Path, sync::Arc};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-use rustls::{ServerConfig, crypto::ring, pki_types::PrivateKeyDer};
+use rustls::server::{WebPkiClientVerifier, danger::ClientCertVerifier};
+use rustls::{RootCertStore, ServerConfig, crypto::ring, pki_types::PrivateKeyDer};
 use tokio_rustls::TlsAcceptor;
 
 /// A certificate authority that nobody trusts until they are told to.
@@ -23,8 +24,34 @@ impl Authority {
         fs::write(file, self.0.pem()).unwrap();
     }
 
+    /// The same in PEM.
+    pub fn pem(&self) -> String {
+        self.0.pem()
+    }
+
+    /// A new certificate for a client, and its key, in PEM.
+    pub fn client(&self) -> (String, String) {
+        let key = KeyPair::generate().unwrap();
+        let params = CertificateParams::new(["client".to_owned()]).unwrap();
+        let certificate = params.signed_by(&key, &self.0).unwrap();
+        (certificate.pem(), key.serialize_pem())
+    }
+
     /// TLS for the server called `name`.
     pub fn server(&self, name: &str) -> TlsAcceptor {
+        self.verifying(name, WebPkiClientVerifier::no_client_auth())
+    }
+
+    /// The same for a server that demands a certificate of this authority.
+    pub fn server_for_its_clients(&self, name: &str) -> TlsAcceptor {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.0.der().clone()).unwrap();
+        let provider = Arc::new(ring::default_provider());
+        let clients = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
+        self.verifying(name, clients.build().unwrap())
+    }
+
+    fn verifying(&self, name: &str, clients: Arc<dyn ClientCertVerifier>) -> TlsAcceptor {
         let key = KeyPair::generate().unwrap();
         let params = CertificateParams::new([name.to_owned()]).unwrap();
         let certificate = params.signed_by(&key, &self.0).unwrap();
@@ -32,7 +59,7 @@ impl Authority {
         let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
-            .with_no_client_auth()
+            .with_client_cert_verifier(clients)
             .with_single_cert(vec![certificate.into()], key)
             .unwrap();
         TlsAcceptor::from(Arc::new(config))

@@ -19,6 +19,7 @@
 )]
 
 mod ali;
+mod azure;
 #[cfg(feature = "providers")]
 pub mod bench;
 mod cloudflare;
@@ -26,27 +27,39 @@ mod digitalocean;
 mod dns_front;
 mod dnspod;
 mod front;
+mod google;
 mod hetzner;
 mod huaweicloud;
 mod moto;
 #[cfg(feature = "providers")]
 pub mod oracle;
 mod python;
+mod record_service;
 mod signature;
 mod stub;
+mod telegram;
 mod text;
+mod tokens;
 mod trouble;
 mod vendor;
+mod wecom;
+mod westcn;
 
 pub use ali::{Ali, AliRecord, AliStub};
+pub use azure::Azure;
 pub use cloudflare::{Cloudflare, CloudflareRecord, CloudflareStub};
 pub use digitalocean::{DigitalOcean, DoRecord};
 pub use dns_front::DnsFront;
 pub use dnspod::{Dnspod, DnspodRecord, DnspodStub};
 pub use front::{Answer, Call, Fault, Front, Relay, Service};
+pub use google::Google;
 pub use hetzner::{Hetzner, HetznerRecord, HetznerRrSet};
 pub use huaweicloud::{Huawei, HuaweiSet};
 pub use moto::Moto;
+pub use record_service::{AccessKey, RecordService, StoredRecord};
 pub use stub::Stub;
+pub use telegram::{Telegram, TelegramMessage};
 pub use trouble::{AnyFront, Seen, Trouble, When};
 pub use vendor::{Binding, Vendor};
+pub use wecom::{Wecom, WecomMessage};
+pub use westcn::WestCn;

@@ -80,6 +80,22 @@ impl Vector {
             .collect()
     }
 
+    /// The signed headers as a plugin has them, with a placeholder for the session token in `header`, and a host that
+    /// holds that token by the plugin's manifest.
+    pub fn with_session_token(
+        &self,
+        header: &str,
+        manifest: &str,
+    ) -> (Vec<(&str, String)>, TestHost) {
+        let mut host = TestHost::on_loopback().manifest(manifest).unwrap();
+        let mut headers = self.signed_headers();
+        if let Some((_, token)) = headers.iter_mut().find(|(name, _)| *name == header) {
+            host = host.credential("session-token", token);
+            "{{session-token}}".clone_into(token);
+        }
+        (headers, host)
+    }
+
     /// The values of the query.
     pub fn values(&self) -> impl Iterator<Item = &str> {
         self.query.iter().map(|(_, value)| &**value)

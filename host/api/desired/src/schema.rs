@@ -44,7 +44,7 @@ fn secret_definition() -> Value {
         "type": "object",
         "properties": {
             "env": text("The variable that has it."),
-            "file": text("The file that has it, relative to this one."),
+            "file": text("The file that has it, relative to this one; FILE#FIELD for a field of a JSON file."),
             "keep_if_missing": {
                 "type": "boolean",
                 "description": "Whether the stored secret stays if the variable or the file is missing or empty.",

@@ -1,6 +1,6 @@
 //! Plugins, and which versions of them the group trusts: `/api/v1/plugins`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, NoContent, Response};
@@ -27,6 +27,9 @@ use crate::{ApiError, ApiState, Shared};
 /// The header with the signature file of an uploaded component, in base64.
 const SIGNATURE: HeaderName = HeaderName::from_static("portolan-signature");
 
+/// How much of a digest `portolan plugin list` shows.
+const SHORT_DIGEST: usize = 12;
+
 /// `?after=` is the `next` of an earlier answer.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -45,7 +48,10 @@ pub(crate) struct Choice {
 /// `GET /api/v1/plugins`
 pub(crate) async fn list(State(state): Shared) -> Json<PluginList> {
     let (plugins, reports) = tokio::join!(state.plugins.list(), state.monitor.reports());
-    let views = plugins.into_iter().map(|it| view(&state, &reports, it));
+    let users = state.plugins.all_users().await.ok();
+    let views = plugins
+        .into_iter()
+        .map(|it| view(&state, &reports, users.as_ref(), it));
     Json(PluginList {
         plugins: join_all(views).await,
     })
@@ -61,7 +67,8 @@ pub(crate) async fn one(
     plugins.sort_by_key(|plugin| plugin.state != PluginState::Ready);
     let plugin = plugins.into_iter().next().ok_or_else(|| unknown(&name))?;
     let reports = state.monitor.reports().await;
-    Ok(Json(view(&state, &reports, plugin).await))
+    let users = state.plugins.all_users().await.ok();
+    Ok(Json(view(&state, &reports, users.as_ref(), plugin).await))
 }
 
 /// `GET /api/v1/plugins/{name}/log`: the last lines of all members.
@@ -86,7 +93,12 @@ fn unknown(name: &str) -> ApiError {
     ))
 }
 
-async fn view(state: &ApiState, reports: &Reports, status: PluginStatus) -> PluginView {
+async fn view(
+    state: &ApiState,
+    reports: &Reports,
+    users: Option<&BTreeMap<String, Vec<String>>>,
+    status: PluginStatus,
+) -> PluginView {
     let trusted = state.plugins.record(&status.name);
     let is_this = |digest: &Digest| status.digest.as_ref() == Some(&digest.to_string());
     let accepted = trusted.filter(|trusted| is_this(&trusted.digest));
@@ -102,6 +114,7 @@ async fn view(state: &ApiState, reports: &Reports, status: PluginStatus) -> Plug
             Some(_) => Vec::new(),
             None => differing_from(&status, reports),
         },
+        users: users.map(|all| all.get(&status.name).cloned().unwrap_or_default()),
         held,
         status,
     }
@@ -153,9 +166,13 @@ pub(crate) async fn accept(
     Params(Choice { digest, force }): Params<Choice>,
 ) -> Result<AcceptedReply, ApiError> {
     state.plugins.check_mode()?;
-    let digest = match digest.parse::<Digest>() {
-        Ok(digest) => digest,
-        Err(_) => chosen(&name, &held_versions(&state, &name).await, &digest)?,
+    // To name the version that runs declines an included one.
+    let running = state.plugins.record(&name).map(|it| it.digest);
+    let running =
+        running.filter(|it| digest.len() >= SHORT_DIGEST && it.to_string().starts_with(&digest));
+    let digest = match digest.parse::<Digest>().ok().or(running) {
+        Some(digest) => digest,
+        None => chosen(&name, &held_versions(&state, &name).await, &digest)?,
     };
     let by = client.identity.name();
     let accepted = state.plugins.accept(&name, digest, by, force).await?;

@@ -3,11 +3,11 @@
 use http::Method;
 use portolan_dns::{Action, ActionKind, BindingName, LineCode, SiteCode, ZoneName};
 pub use portolan_steering::{
-    AccountZones, ActionView, BindingSpec, BindingView, ChangeError, CheckView, HistoryEntry,
-    LineBasis, LineHealthView, LineOutage, LineSiteView, OwnerView, PlanView, RecordSpec,
-    RecordsSpec, RecordsView, RefusalView, ReleasedLines, ServiceSpec, ServiceView, SiteSpec,
-    SiteView, SteeringEvent, SurvivorView, ValueSpec, Verification, ZoneChange, ZoneState,
-    ZoneStatus, ZoneView,
+    AccountZones, ActionView, BindingSpec, BindingView, ChangeError, CheckView, FigureReport,
+    Figures, HistoryEntry, LineBasis, LineHealthView, LineOutage, LineSiteView, OwnerView,
+    PlanView, RecordSpec, RecordsSpec, RecordsView, RefusalView, ReleasedLines, ServiceSpec,
+    ServiceView, SiteSpec, SiteView, SteeringEvent, SurvivorView, ValueSpec, Verification,
+    ZoneChange, ZoneState, ZoneStatus, ZoneView,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -201,6 +201,11 @@ pub fn force_site(code: &SiteCode, to: ForcedTo) -> Call<SiteView> {
 pub fn fail_back(service: &str, only: &OneLine) -> Call<ReleasedLines> {
     let path = ServiceResource::path(service) + "/fail-back";
     Call::new(Method::POST, with_query(&path, only))
+}
+
+/// Reports the demand of a service's lines and the load of its sites.
+pub fn report_figures(service: &str, report: &FigureReport) -> Call<Figures> {
+    Call::new(Method::PATCH, ServiceResource::path(service) + "/figures").with(report)
 }
 
 /// Lists the zones with desired records.

@@ -113,6 +113,8 @@ kinds! {
     ServiceDown = "service-down",
     /// Nobody serves a service, or some of its lines.
     ServiceUnserved = "service-unserved",
+    /// The steering policy of a service fails, so the built-in rule decides.
+    PolicyFailed = "policy-failed",
     /// A site's address cannot be confirmed.
     AddressUnconfirmed = "address-unconfirmed",
     /// The embedded DNS server answers for a zone that no provider has any more.
@@ -123,6 +125,8 @@ kinds! {
     LineData = "line-data",
     /// Validating resolvers reject answers of a signed zone.
     DnssecBroken = "dnssec-broken",
+    /// A member cannot use the file with the rotating credentials of a provider.
+    CredentialsFile = "credentials-file",
     /// A zone cannot be read or changed.
     ZoneFailing = "zone-failing",
     /// A change to a record set is refused until an operator acts.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::{env, fs};
 
 use clap::Args;
-use portolan_commands::flags::{self, CredentialSources};
-use portolan_dns::{BindingName, DnsProvider, UnsealedBinding};
+use portolan_commands::flags::{self, AccessFlags, CredentialSources};
+use portolan_dns::{BindingName, DnsProvider, UnsealedAccess, UnsealedBinding};
 use portolan_sandbox::{Grants, Plugin, Sandbox, SandboxOptions, Tape};
 use portolan_steering::connect_to;
 use prometheus::Registry;
@@ -33,6 +33,8 @@ pub(crate) struct AccountFlags {
     private: bool,
     #[command(flatten)]
     credentials: CredentialSources,
+    #[command(flatten)]
+    access: Box<AccessFlags>,
 }
 
 /// Whether requests go to the service, and whether they are kept.
@@ -79,12 +81,27 @@ impl AccountFlags {
         })
     }
 
-    /// Loads a provider, has it check its settings, and works with it. A recording is written even if that fails.
+    /// Loads a provider, has it check its settings, and works with it.
     pub(crate) async fn with_provider<T>(
         self,
         sandbox: &Arc<Sandbox>,
-        TapeFlags { record, replay }: TapeFlags,
+        tape: TapeFlags,
         work: impl AsyncFnOnce(&dyn DnsProvider) -> Result<T, AuthorError>,
+    ) -> Result<T, AuthorError> {
+        let work = async |plugin: &Plugin, account| {
+            let provider = connect_to(plugin, account).map_err(AuthorError::Account)?;
+            provider.validate().await?;
+            work(&*provider).await
+        };
+        self.with_account(sandbox, tape, work).await
+    }
+
+    /// Loads a plugin, and works with it and its account. A recording is written even if that fails.
+    pub(crate) async fn with_account<T>(
+        self,
+        sandbox: &Arc<Sandbox>,
+        TapeFlags { record, replay }: TapeFlags,
+        work: impl AsyncFnOnce(&Plugin, UnsealedBinding) -> Result<T, AuthorError>,
     ) -> Result<T, AuthorError> {
         let plugin = self.load(sandbox).await?;
         let recording: Option<Recording> = replay.as_deref().map(read_json).transpose()?;
@@ -97,9 +114,7 @@ impl AccountFlags {
             sandbox.use_tape(Arc::clone(&tape));
         }
         let account = self.account(&plugin, &mut recording)?;
-        let provider = connect_to(&plugin, account).map_err(AuthorError::Account)?;
-        provider.validate().await?;
-        let result = work(&*provider).await;
+        let result = work(&plugin, account).await;
         if let Some(file) = record {
             recording.exchanges = tape.exchanges();
             recording.write(&file)?;
@@ -119,6 +134,13 @@ impl AccountFlags {
         recording.credentials = credentials.keys().cloned().collect();
         let grant = |url: &String| json!({"url": url, "private": self.private});
         recording.hosts.extend(self.hosts.iter().map(grant));
+        let mut fields = self.access.fields()?;
+        let mut secret = |field| Some(fields.remove(field)?.as_str()?.into());
+        let access = UnsealedAccess {
+            proxy_login: secret("proxy_login"),
+            client_key: secret("client_key"),
+            fields,
+        };
         Ok(UnsealedBinding {
             binding: BindingName::parse(BINDING).map_err(|it| AuthorError::Argument(it.0))?,
             plugin: plugin.manifest().name.clone(),
@@ -126,6 +148,7 @@ impl AccountFlags {
             credentials,
             hosts: recording.hosts.clone(),
             calls_per_second: None,
+            access,
         })
     }
 }

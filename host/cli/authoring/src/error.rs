@@ -86,7 +86,7 @@ impl From<ProviderError> for AuthorError {
 }
 
 /// A denial names the command that changes an account of a daemon. Here, flags do that.
-fn with_flags(error: &impl ToString) -> String {
+pub(crate) fn with_flags(error: &impl ToString) -> String {
     error
         .to_string()
         .replace(
@@ -94,4 +94,6 @@ fn with_flags(error: &impl ToString) -> String {
             "--host ",
         )
         .replace(&format!("portolan dns provider set {BINDING} "), "")
+        .replace(&format!("portolan webhook grant {BINDING} "), "--host ")
+        .replace(&format!("portolan webhook set {BINDING} "), "")
 }

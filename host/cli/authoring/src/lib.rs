@@ -6,6 +6,8 @@
 //! * `component`: `pack` puts the manifest into a component, and `inspect` shows what it is. `module`: makes a
 //!   component of a core module.
 //! * `run`: `run` calls a plugin, and `test` has a provider take the conformance suite. `bench`: times it.
+//!   `notifier`: the first two for notifiers.
+//!   `steering`: `run` and `test` for a steering policy.
 //! * `account` binds a provider for these. `recording`: the files of `--record` and `--replay`.
 
 #![forbid(unsafe_code)]
@@ -19,9 +21,11 @@ mod error;
 mod folder;
 mod module;
 mod new;
+mod notifier;
 mod output;
 mod recording;
 mod run;
+mod steering;
 mod template;
 mod wit;
 

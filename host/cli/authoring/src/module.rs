@@ -18,7 +18,8 @@ pub(crate) fn to_component(
     world: &str,
     wit: &Path,
 ) -> Result<Vec<u8>, String> {
-    let adapter = match world.starts_with("portolan:migration/") {
+    let pure = ["portolan:migration/", "portolan:steering/"];
+    let adapter = match pure.iter().any(|it| world.starts_with(it)) {
         true => stubs(&module)?,
         false => ADAPTER.to_vec(),
     };
@@ -133,6 +134,7 @@ mod tests {
         let imports = |package| imports(package, "clock_time_get", signature);
         assert!(imports("portolan:records").contains("wasi:clocks/wall-clock@0.2"));
         assert_eq!(imports("portolan:migration"), "");
+        assert_eq!(imports("portolan:steering"), "");
     }
 
     #[test]

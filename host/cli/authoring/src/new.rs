@@ -51,6 +51,8 @@ impl New {
         let what = match world {
             World::RecordsProvider | World::DnsProvider => "a provider for a made-up service",
             World::MigrationPolicy => "a policy that evens out slots",
+            World::Notifier => "a notifier for a made-up chat",
+            World::SteeringPolicy => "a policy that avoids slow sites",
         };
         let folder = self.folder.display().to_string();
         let files: Vec<&str> = files.iter().map(|(file, _)| *file).collect();

@@ -8,6 +8,7 @@ use crate::wit::World;
 const COMMON: Files = files!("examples/plugins": ".gitignore");
 const PROVIDER: Files = files!("examples/plugins": "Makefile", "service.py");
 const POLICY: Files = files!("examples/plugins/policy": "Makefile", "snapshot.json");
+const NOTIFIER: Files = files!("examples/plugins/notifier": "Makefile", "chat.py");
 
 const RUST: Files = files!("examples/plugins/rust": "build.mk", "Cargo.toml");
 const PYTHON: Files = files!("examples/plugins/python": "build.mk");
@@ -39,7 +40,7 @@ pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static
             &[files!("examples/plugins/rust": "src/lib.rs"), RUST]
         }
         (World::RecordsProvider, Language::Go) => &[
-            files!("examples/plugins/go": "provider.go", "portolan/records/records.go",
+            files!("examples/plugins/go": "provider.go", "portolan/records/records.go", "portolan/records/refused.go",
                 "portolan/records/exports_wasm.go", "portolan/host/host.go", "portolan/host/http.go",
                 "portolan/host/credentials.go", "portolan/host/imports_native.go", "portolan/host/imports_wasm.go"),
             GO,
@@ -87,11 +88,25 @@ pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static
             files!("examples/plugins/js": "runtime/encoding.js"),
             JS,
         ],
+        (World::Notifier, Language::Rust) => {
+            &[files!("examples/plugins/notifier/rust": "src/lib.rs"), RUST]
+        }
+        (World::Notifier, Language::Python) => {
+            &[files!("examples/plugins/notifier/python": "notifier.py", "build.mk")]
+        }
+        (World::SteeringPolicy, Language::Rust) => {
+            &[files!("examples/plugins/steering/rust": "src/lib.rs"), RUST]
+        }
+        (World::SteeringPolicy, Language::Python) => {
+            &[files!("examples/plugins/steering/python": "policy.py", "build.mk")]
+        }
         _ => return None,
     };
     let of_kind = match world {
         World::RecordsProvider | World::DnsProvider => PROVIDER,
         World::MigrationPolicy => POLICY,
+        World::Notifier => NOTIFIER,
+        World::SteeringPolicy => files!("examples/plugins/steering": "Makefile", "snapshot.json"),
     };
     Some([&own.concat(), of_kind, COMMON].concat())
 }
@@ -103,6 +118,10 @@ pub(crate) fn manifest(world: World, name: &str) -> String {
             include_str!("../../../../examples/plugins/manifest.json")
         }
         World::MigrationPolicy => include_str!("../../../../examples/plugins/policy/manifest.json"),
+        World::Notifier => include_str!("../../../../examples/plugins/notifier/manifest.json"),
+        World::SteeringPolicy => {
+            include_str!("../../../../examples/plugins/steering/manifest.json")
+        }
     };
     let example = example.replacen(World::RecordsProvider.id(), world.id(), 1);
     example.replacen("\"example\"", &serde_json::json!(name).to_string(), 1)

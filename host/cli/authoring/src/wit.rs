@@ -10,6 +10,8 @@ use crate::folder::{self, File, Files, files};
 use crate::output::Output;
 
 const MANUAL: Files = files!("wit": "README.md");
+const NOTIFY: Files = files!("wit/notify-0.1.0": "notify.wit");
+const NOTIFIERS: Files = files!("wit": "notifiers.md");
 
 /// What all worlds import from.
 const IMPORTS: Files = files!("wit/dns-0.2.0":
@@ -26,6 +28,10 @@ pub(crate) enum World {
     DnsProvider,
     /// A policy that proposes which slots to move
     MigrationPolicy,
+    /// A service that takes alarms, such as a chat or a pager
+    Notifier,
+    /// A policy that proposes which sites serve the lines of a service
+    SteeringPolicy,
 }
 
 impl World {
@@ -35,6 +41,8 @@ impl World {
             Self::RecordsProvider => "portolan:records/records-provider@0.3.0",
             Self::DnsProvider => "portolan:dns/dns-provider@0.2.0",
             Self::MigrationPolicy => "portolan:migration/migration-policy@0.2.0",
+            Self::Notifier => "portolan:notify/notifier@0.1.0",
+            Self::SteeringPolicy => "portolan:steering/steering-policy@0.1.0",
         }
     }
 
@@ -44,6 +52,8 @@ impl World {
             Self::RecordsProvider => files!("wit/records-0.3.0": "records.wit"),
             Self::DnsProvider => files!("wit/dns-0.2.0": "provider.wit"),
             Self::MigrationPolicy => files!("wit/migration-0.2.0": "policy.wit"),
+            Self::Notifier => return [NOTIFY, NOTIFIERS, IMPORTS, MANUAL].concat(),
+            Self::SteeringPolicy => files!("wit/steering-0.1.0": "policy.wit"),
         };
         [own, IMPORTS, MANUAL].concat()
     }

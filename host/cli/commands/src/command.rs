@@ -13,7 +13,9 @@ use crate::dns::DnsCommand;
 use crate::key::{KeyState, Rotate};
 use crate::kv::{KvCommand, Supervisor};
 use crate::member::MemberCommand;
-use crate::plugin::{Accept, Install, List, Logs, Remove, Rollback, Show};
+use crate::plugin::{
+    Accept, Index, Install, List, Logs, Pull, Remove, Rollback, SearchIndex, Show,
+};
 use crate::search::Search;
 use crate::status::{Status, TROUBLE_CODES};
 use crate::tls::TlsCommand;
@@ -146,7 +148,7 @@ impl KeyCommand {
 pub enum PluginCommand {
     /// Show all plugins, and versions that wait to be accepted
     List(List),
-    /// Show one plugin, and what a version that waits would change
+    /// Show what a plugin requests, who uses it, how it has failed, and what a version that waits would change
     Show(Show),
     /// Install a plugin, or a new version of it, on all members
     Install(Install),
@@ -163,9 +165,12 @@ pub enum PluginCommand {
     /// Put a plugin into an OCI registry
     #[cfg(feature = "oci")]
     Push(crate::plugin::oci::Push),
-    /// Get a plugin from an OCI registry
-    #[cfg(feature = "oci")]
-    Pull(crate::plugin::oci::Pull),
+    /// Get a plugin from a web server or an OCI registry
+    Pull(Pull),
+    /// Write a signed index of the plugins in a directory, which any web server can host
+    Index(Index),
+    /// Find plugins in a signed index, with the commands that install them
+    Search(SearchIndex),
 }
 
 impl PluginCommand {
@@ -179,8 +184,9 @@ impl PluginCommand {
             Self::Log(command) => run(connection, command),
             #[cfg(feature = "oci")]
             Self::Push(command) => print(command.run(connection.json())),
-            #[cfg(feature = "oci")]
             Self::Pull(command) => print(command.run(connection.json())),
+            Self::Index(command) => print(async { command.run(connection.json()) }),
+            Self::Search(command) => print(command.run(connection.json())),
             Self::Rollback(command) => run(connection, command),
             Self::Delete(command) => run(connection, command),
         }
@@ -192,7 +198,6 @@ fn run(connection: &Connection, command: impl Run) -> Result<(), ClientError> {
 }
 
 /// Runs a command that needs no server.
-#[cfg(feature = "oci")]
 fn print(command: impl Future<Output = Result<String, ClientError>>) -> Result<(), ClientError> {
     block_on(async { Ok(crate::terminal::print(command.await?)?) })
 }

@@ -31,6 +31,7 @@ mod webhook;
 
 pub use clusters::PASSWORD_VARIABLE;
 pub use command::{ClientCommand, KeyCommand, PluginCommand};
+pub use plugin::{INDEX_KEY_VARIABLE, INDEX_VARIABLE};
 pub use portolan_api_client::{
     CA_VARIABLE, TOKEN_FILE_VARIABLE, TOKEN_IN_CLEAR_VARIABLE, TOKEN_VARIABLE,
 };
@@ -41,6 +42,7 @@ use self::run::Run;
 
 /// The flags that describe an account, for other commands that take them.
 pub mod flags {
+    pub use crate::dns::provider_access::AccessFlags;
     pub use crate::dns::secrets::CredentialSources;
     pub use crate::key_value::label;
     pub use crate::settings::typed_settings;

@@ -20,7 +20,16 @@ pub(crate) type Fields = Map<String, Value>;
 
 /// Fields whose members are changed one by one; every other field is replaced as a whole. A mix of an old and
 /// a new check, or of an old and a new target, would make no sense.
-const BY_MEMBER: [&str; 5] = ["host", "overrides", "addresses", "settings", "credentials"];
+const BY_MEMBER: [&str; 8] = [
+    "capacity",
+    "host",
+    "overrides",
+    "addresses",
+    "settings",
+    "credentials",
+    "proxy",
+    "limits",
+];
 
 /// The arguments of a `set` command.
 pub(crate) struct SetArguments {
@@ -152,6 +161,12 @@ pub(crate) fn given<const N: usize>(flags: [(&str, Option<Value>); N]) -> Fields
 pub(crate) fn apply(document: &mut Fields, changes: Fields) {
     for (field, value) in changes {
         match value {
+            Value::Object(changes) if field == "policy" => {
+                let present = document.get(&field).and_then(Value::as_object);
+                let mut policy = present.cloned().unwrap_or_default();
+                apply(&mut policy, changes);
+                document.insert(field, policy.into());
+            }
             Value::Object(members) if BY_MEMBER.contains(&field.as_str()) => {
                 apply_members(document.entry(field).or_insert(Value::Null), members);
             }

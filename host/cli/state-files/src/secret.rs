@@ -1,9 +1,10 @@
-//! A reference to a secret: `{env: NAME}` or `{file: PATH}`.
+//! A reference to a secret: `{env: NAME}`, `{file: PATH}` or `{file: PATH#FIELD}`.
 
 use std::env;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use portolan_secret_file::read_secret;
 use portolan_text::SecretText;
 use serde_json::{Value, json};
 
@@ -64,7 +65,7 @@ impl<'a> SecretReference<'a> {
             Source::File(path) => {
                 let path = directory.join(path);
                 let what = format!("the file {}", path.display());
-                (what, SecretText::read(&path))
+                (what, read_secret(&path))
             }
             Source::Variable(name) => {
                 let unset = || io::Error::new(ErrorKind::NotFound, "it is not set");

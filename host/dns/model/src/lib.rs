@@ -50,7 +50,7 @@ pub mod fixtures;
 pub mod twin;
 
 pub use batches::{batches, held_deletes};
-pub use binding::{ConnectError, Providers, UnsealedBinding};
+pub use binding::{ConnectError, Providers, UnsealedAccess, UnsealedBinding};
 pub use content::canonical;
 pub use decide::{admissible, decide};
 pub use invalid::{InvalidField, InvalidValue};

@@ -88,6 +88,10 @@ impl Providers for LocalProviders {
         }
     }
 
+    async fn credentials_fault(&self, plugin: &str, rotating: serde_json::Value) -> Option<String> {
+        self.next.credentials_fault(plugin, rotating).await
+    }
+
     fn changes(&self) -> watch::Receiver<u64> {
         self.next.changes()
     }

@@ -100,6 +100,7 @@ impl World {
             credentials: BTreeMap::new(),
             hosts: Vec::new(),
             calls_per_second: None,
+            access: Default::default(),
         };
         let provider = LocalProviders::new(member.clone(), twins)
             .connect(account)

@@ -225,6 +225,7 @@ impl Proposer {
             fail_back: FailBack::default(),
             last_resort: None,
             fastest: None,
+            policy: None,
             without_lines: WithoutLines::Default,
             adopt: false,
             update_only: all_data().any(|data| data.values.iter().any(|value| !value.enabled)),

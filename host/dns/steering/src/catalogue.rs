@@ -15,10 +15,12 @@ use std::sync::Arc;
 
 use portolan_connections::Connections;
 use portolan_consensus::{Feature, Member};
+use portolan_policies::Policies;
 use portolan_steering_store::{SteeringError, SteeringStore};
 use portolan_types::Revision;
 
 pub use self::bindings::{AccountZones, BindingSpec, BindingView, Bindings};
+pub use self::bindings::{GRANT_FIELDS, changed_grant};
 pub use self::records::{
     EditCounts, EditOptions, EditSpec, Edited, EditsSpec, KeySpec, RecordSetPage, RecordSetView,
     RecordSpec, Records, RecordsSpec, RecordsView, RefusalView, SetAddress, SetFilter, SetPatch,
@@ -41,7 +43,11 @@ pub struct Catalogue {
 }
 
 impl Catalogue {
-    pub(crate) fn new(store: &SteeringStore, connections: &Arc<Connections>) -> Self {
+    pub(crate) fn new(
+        store: &SteeringStore,
+        connections: &Arc<Connections>,
+        policies: &Policies,
+    ) -> Self {
         Self {
             bindings: Bindings {
                 store: store.clone(),
@@ -56,6 +62,7 @@ impl Catalogue {
                 connections: Arc::clone(connections),
             },
             services: Services {
+                policies: policies.clone(),
                 store: store.clone(),
                 connections: Arc::clone(connections),
             },
@@ -78,7 +85,7 @@ pub fn check_revision(
     }
 }
 
-/// Refuses a field of a site or service that members of the previous release cannot read.
+/// Refuses a field that members of the previous release cannot read.
 fn check_level(member: &Member, field: &str, is_set: bool) -> Result<(), SteeringError> {
     match is_set && !member.has_feature(Feature::AddressHealth) {
         true => Err(SteeringError::Unavailable(format!(

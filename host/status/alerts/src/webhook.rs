@@ -1,21 +1,24 @@
 //! A webhook as operators configure and see it.
 
-use std::collections::BTreeSet;
+mod url;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use portolan_address::is_global;
+use portolan_sandbox::{Access, BindingLimits, HostGrant, Proxy};
 use portolan_types::Objects;
 use schemars::JsonSchema;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
-use url::{Host, Url};
+use serde_json::{Map, Value};
 
+use self::url::{check_url, kept_url, masked};
+use crate::binding::{self, NotifierBinding};
 use crate::error::WebhookError;
 use crate::template::Template;
 
 /// Stands for a secret in answers. In a request it means "keep the stored secret".
-const SET: &str = "set";
+pub(crate) const SET: &str = "set";
 const MAX_NAME: usize = 63;
 
 /// The kind of service that a webhook belongs to.
@@ -41,6 +44,12 @@ pub enum WebhookFormat {
 /// {"url": "https://oapi.dingtalk.com/robot/send?access_token=…", "format": "dingtalk",
 ///  "secret": "SEC…", "template": "{summary} ({state})", "kinds": ["site-down"]}
 /// ```
+///
+/// In place of a URL and a format, it may have a plugin:
+///
+/// ```json
+/// {"plugin": "wecom", "credentials": {"key": "…"}, "hosts": ["qyapi.weixin.qq.com"]}
+/// ```
 #[derive(Clone)]
 pub struct Webhook {
     name: String,
@@ -50,6 +59,7 @@ pub struct Webhook {
     secret: Option<SecretString>,
     kinds: BTreeSet<String>,
     pub(crate) allow_private: bool,
+    binding: Option<NotifierBinding>,
 }
 
 /// A webhook without its secrets, for answers. It can be sent back as a request.
@@ -57,9 +67,9 @@ pub struct Webhook {
 pub struct WebhookView {
     /// Its name.
     pub name: String,
-    /// The URL, with the word `set` in place of everything after the scheme, host and port.
+    /// The URL, with the word `set` in place of everything after the scheme, host and port. Empty with a plugin.
     pub url: String,
-    /// The service.
+    /// The service, unless it has a plugin.
     pub format: WebhookFormat,
     /// The operator's template, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,6 +81,27 @@ pub struct WebhookView {
     pub kinds: BTreeSet<String>,
     /// Whether its host may have a private address.
     pub allow_private: bool,
+    /// The notifier that delivers its messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plugin: Option<String>,
+    /// The plugin's settings.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub settings: Map<String, Value>,
+    /// The word `set` for each of the plugin's credentials.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub credentials: BTreeMap<String, String>,
+    /// The hosts that the plugin may reach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<HostGrant>,
+    /// How the plugin reaches them.
+    #[serde(flatten)]
+    pub access: Access,
+    /// The word `set` if it has a login for its proxy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy_login: Option<String>,
+    /// The word `set` if it has the key of a client certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_key: Option<String>,
 }
 
 /// A webhook, as a request gives it.
@@ -79,8 +110,9 @@ pub struct WebhookView {
 pub struct WebhookSpec {
     #[serde(default)]
     name: Option<String>,
-    #[schemars(with = "String")]
-    url: SecretString,
+    #[serde(default)]
+    #[schemars(with = "Option<String>")]
+    url: Option<SecretString>,
     #[serde(default)]
     format: WebhookFormat,
     #[serde(default)]
@@ -92,6 +124,98 @@ pub struct WebhookSpec {
     kinds: BTreeSet<String>,
     #[serde(default)]
     allow_private: bool,
+    /// A notifier, in place of `url` and `format`.
+    #[serde(default)]
+    plugin: Option<String>,
+    /// The plugin's settings.
+    #[serde(default)]
+    settings: Map<String, Value>,
+    /// By the names that the plugin declares. The word `set` keeps a stored one.
+    #[serde(default)]
+    #[schemars(with = "BTreeMap<String, String>")]
+    credentials: BTreeMap<String, SecretString>,
+    /// The hosts that the plugin may reach. Granting one needs the right to write `plugins`.
+    #[serde(default)]
+    hosts: Vec<HostGrant>,
+    /// The proxy for the plugin's requests. Like `ca` and `limits`, it is a grant.
+    #[serde(default)]
+    proxy: Option<Proxy>,
+    /// `USER:PASSWORD` for the proxy. The word `set` keeps the stored one.
+    #[serde(default)]
+    #[schemars(with = "Option<String>")]
+    proxy_login: Option<SecretString>,
+    /// The only certificate authorities that the plugin trusts, in PEM.
+    #[serde(default)]
+    ca: Option<String>,
+    /// The certificate that it shows to its hosts, in PEM.
+    #[serde(default)]
+    client_certificate: Option<String>,
+    /// The key of that certificate, in PEM. The word `set` keeps the stored one.
+    #[serde(default)]
+    #[schemars(with = "Option<String>")]
+    client_key: Option<SecretString>,
+    /// Its own limits for each call.
+    #[serde(default)]
+    limits: BindingLimits,
+}
+
+impl WebhookSpec {
+    fn access(&self) -> Access {
+        Access {
+            proxy: self.proxy.clone(),
+            ca: self.ca.clone(),
+            client_certificate: self.client_certificate.clone(),
+            limits: self.limits.clone(),
+            rotating_credentials: None,
+        }
+    }
+
+    /// Replaces the masked secrets of a plugin with the stored ones. A key is not kept for another plugin.
+    fn unmask(
+        &mut self,
+        plugin: &str,
+        existing: Option<&NotifierBinding>,
+    ) -> Result<(), WebhookError> {
+        let login = existing.and_then(|it| it.proxy_login.as_ref());
+        self.proxy_login = kept("proxy_login", self.proxy_login.take(), login)?;
+        let same = existing.filter(|it| it.plugin == plugin);
+        let key = same.and_then(|it| it.client_key.as_ref());
+        self.client_key = kept("client_key", self.client_key.take(), key)?;
+        binding::unmask(&mut self.credentials, plugin, existing)
+    }
+
+    /// Refuses the fields that belong to the other way of sending.
+    fn check_fields(&self) -> Result<(), WebhookError> {
+        let (given, message): (&[_], _) = match self.plugin {
+            Some(_) => (
+                &[
+                    ("url", self.url.is_some()),
+                    ("format", self.format != WebhookFormat::Generic),
+                    ("secret", self.secret.is_some()),
+                    ("allow_private", self.allow_private),
+                ],
+                "does not go with a plugin, which has settings, credentials and hosts instead; leave it out",
+            ),
+            None => (
+                &[
+                    ("plugin", !self.settings.is_empty()),
+                    ("plugin", !self.credentials.is_empty()),
+                    ("plugin", !self.hosts.is_empty()),
+                    ("plugin", self.access() != Access::default()),
+                    (
+                        "plugin",
+                        self.proxy_login.is_some() || self.client_key.is_some(),
+                    ),
+                    ("url", self.url.is_none()),
+                ],
+                "is missing; a webhook has a url, or a plugin with settings, credentials and hosts",
+            ),
+        };
+        match given.iter().find(|(_, is_wrong)| *is_wrong) {
+            Some((field, _)) => Err(WebhookError::new(*field, message)),
+            None => Ok(()),
+        }
+    }
 }
 
 impl Webhook {
@@ -103,14 +227,26 @@ impl Webhook {
         existing: Option<&Webhook>,
     ) -> Result<Self, WebhookError> {
         Self::read(name, body, |spec| {
-            spec.url = kept_url(&spec.url, existing)?;
-            spec.secret = kept_secret(spec.secret.take(), existing)?;
+            if let Some(plugin) = spec.plugin.clone() {
+                return spec.unmask(&plugin, existing.and_then(Webhook::binding));
+            }
+            let existing = existing.filter(|it| it.binding.is_none());
+            spec.url = spec
+                .url
+                .as_ref()
+                .map(|url| kept_url(url, existing))
+                .transpose()?;
+            spec.secret = kept(
+                "secret",
+                spec.secret.take(),
+                existing.and_then(Webhook::secret),
+            )?;
             Ok(())
         })
     }
 
-    /// Reads a stored webhook: the JSON of its [`Webhook::view`], with the decrypted [`Webhook::url`] and
-    /// [`Webhook::secret`]. Nothing in it is masked, whatever it looks like.
+    /// Reads a stored webhook: the JSON of its [`Webhook::view`], with the decrypted [`Webhook::url`],
+    /// [`Webhook::secret`] and credentials. Nothing in it is masked, whatever it looks like.
     pub fn stored(name: &str, document: Value) -> Result<Self, WebhookError> {
         Self::read(name, document, |_| Ok(()))
     }
@@ -125,15 +261,28 @@ impl Webhook {
         if spec.name.as_ref().is_some_and(|given| given != name) {
             return Err(WebhookError::new("name", format!("the path says {name}")));
         }
+        // As the view of a webhook with a plugin has it.
+        spec.url.take_if(|url| url.expose_secret().is_empty());
+        spec.check_fields()?;
         unmask(&mut spec)?;
+        let access = spec.access();
         let webhook = Self {
             name: name.to_owned(),
-            url: spec.url,
+            url: spec.url.unwrap_or_default(),
             format: spec.format,
             template: spec.template,
             secret: spec.secret,
             kinds: spec.kinds,
             allow_private: spec.allow_private,
+            binding: spec.plugin.map(|plugin| NotifierBinding {
+                plugin,
+                settings: spec.settings,
+                credentials: spec.credentials,
+                hosts: spec.hosts,
+                access,
+                proxy_login: spec.proxy_login,
+                client_key: spec.client_key,
+            }),
         };
         webhook.check()?;
         Ok(webhook)
@@ -157,14 +306,26 @@ impl Webhook {
 
     /// The webhook without its secrets.
     pub fn view(&self) -> WebhookView {
+        let binding = self.binding.clone().unwrap_or_default();
+        let credentials = binding.credentials.into_keys();
         WebhookView {
             name: self.name.clone(),
-            url: masked(self.url.expose_secret()),
+            url: match self.binding {
+                Some(_) => String::new(),
+                None => masked(self.url.expose_secret()),
+            },
             format: self.format,
             template: self.template.clone(),
             secret: self.secret.as_ref().map(|_| SET.to_owned()),
             kinds: self.kinds.clone(),
             allow_private: self.allow_private,
+            plugin: self.binding.is_some().then_some(binding.plugin),
+            settings: binding.settings,
+            credentials: credentials.map(|name| (name, SET.to_owned())).collect(),
+            hosts: binding.hosts,
+            access: binding.access,
+            proxy_login: binding.proxy_login.map(|_| SET.to_owned()),
+            client_key: binding.client_key.map(|_| SET.to_owned()),
         }
     }
 
@@ -173,7 +334,7 @@ impl Webhook {
         &self.name
     }
 
-    /// The full URL.
+    /// The full URL; empty if it has a plugin.
     pub fn url(&self) -> &SecretString {
         &self.url
     }
@@ -183,9 +344,21 @@ impl Webhook {
         self.secret.as_ref()
     }
 
+    /// Its plugin, if it has one.
+    pub fn binding(&self) -> Option<&NotifierBinding> {
+        self.binding.as_ref()
+    }
+
     fn check(&self) -> Result<(), WebhookError> {
-        check_url(self.url.expose_secret(), self.allow_private)
-            .map_err(|message| WebhookError::new("url", message))?;
+        match (&self.binding, &self.template) {
+            (Some(_), Some(Template::Body(_))) => {
+                let message = "must be a text, because the plugin makes the body";
+                return Err(WebhookError::new("template", message));
+            }
+            (Some(binding), _) => binding.check()?,
+            (None, _) => check_url(self.url.expose_secret(), self.allow_private)
+                .map_err(|message| WebhookError::new("url", message))?,
+        }
         if let Some(template) = &self.template {
             template
                 .check()
@@ -227,77 +400,17 @@ fn check_name(name: &str) -> Result<(), WebhookError> {
     ))
 }
 
-/// Checks a URL. The error is a sentence that does not contain the URL.
-fn check_url(text: &str, allow_private: bool) -> Result<(), String> {
-    let url = Url::parse(text).map_err(|error| format!("is not a URL: {error}"))?;
-    match url.scheme() {
-        "https" => {}
-        "http" if allow_private => {}
-        "http" => {
-            return Err(
-                "is http, which would show the secret in it to the network; write https, or set \
-                 `allow_private` for a host of your own"
-                    .to_owned(),
-            );
-        }
-        _ => return Err("is neither https nor http".to_owned()),
-    }
-    let literal = match url.host() {
-        Some(Host::Ipv4(address)) => Some(address.into()),
-        Some(Host::Ipv6(address)) => Some(address.into()),
-        _ => None,
-    };
-    if literal.is_some_and(|address| !allow_private && !is_global(address)) {
-        return Err(
-            "leads to a private address; set `allow_private` if that is intended".to_owned(),
-        );
-    }
-    Ok(())
-}
-
-/// The URL with the word `set` in place of its secret parts.
-fn masked(url: &str) -> String {
-    match Url::parse(url) {
-        Ok(url) => format!("{}/{SET}", url.origin().ascii_serialization()),
-        Err(_) => SET.to_owned(),
-    }
-}
-
-fn kept_url(
-    given: &SecretString,
-    existing: Option<&Webhook>,
-) -> Result<SecretString, WebhookError> {
-    let text = given.expose_secret();
-    let shown = masked(text);
-    let is_masked = text == SET || Url::parse(text).is_ok_and(|url| url.as_str() == shown);
-    let is_meant =
-        |existing: &Webhook| text == SET || masked(existing.url.expose_secret()) == shown;
-    match existing {
-        _ if !is_masked => Ok(given.clone()),
-        Some(existing) if is_meant(existing) => Ok(existing.url.clone()),
-        _ if text == SET => Err(WebhookError::new(
-            "url",
-            "there is none stored to keep; give it in full",
-        )),
-        _ => Err(WebhookError::new(
-            "url",
-            "is masked, as answers show it, and this webhook has no such URL to keep; give it in full \
-             (if its path really is `/set`, end it with `?`)",
-        )),
-    }
-}
-
-fn kept_secret(
+/// The secret of a field, or the stored one if it is masked.
+fn kept(
+    field: &str,
     given: Option<SecretString>,
-    existing: Option<&Webhook>,
+    stored: Option<&SecretString>,
 ) -> Result<Option<SecretString>, WebhookError> {
+    let missing = || WebhookError::new(field, "there is none stored to keep; give its value");
     match given {
-        Some(given) if given.expose_secret() == SET => existing
-            .and_then(|existing| existing.secret.clone())
-            .map(Some)
-            .ok_or_else(|| {
-                WebhookError::new("secret", "there is none stored to keep; give its value")
-            }),
+        Some(given) if given.expose_secret() == SET => {
+            stored.cloned().map(Some).ok_or_else(missing)
+        }
         given => Ok(given),
     }
 }

@@ -98,7 +98,8 @@ impl Searcher<'_> {
             }
             HitKind::Webhook => {
                 let all = self.webhooks.list().await?.into_iter();
-                all.map(|it| Hit::new(it.name, [it.url])).collect()
+                let hits = all.map(|it| Hit::new(it.name, [it.plugin.unwrap_or(it.url)]));
+                hits.collect()
             }
             HitKind::Cluster | HitKind::Node => self.clusters_or_nodes(kind).await?,
             HitKind::Member => {

@@ -4,6 +4,7 @@
 mod backups;
 mod certificate;
 mod clusters;
+pub(crate) mod credential_files;
 mod dns;
 pub(crate) mod group;
 mod member;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
 use portolan_alerts::{AlarmOptions, Condition};
 use portolan_backup::Backups;
@@ -148,11 +149,21 @@ impl StatusMonitor {
 
     async fn notify(&self, term: CancellationToken, worker: Worker) {
         let notifying = async {
-            loop {
+            let next_round = || async {
                 sleep(NOTIFY_INTERVAL).await;
                 let lasting = self.lasting.lock().clone();
                 let confirmed = self.domains.steering.troubles();
-                worker.report(&self.notifier.notify(confirmed, lasting).await);
+                self.notifier.round(confirmed, lasting).await
+            };
+            let (mut rounds, mut next) = (FuturesUnordered::new(), Box::pin(next_round()));
+            loop {
+                tokio::select! {
+                    Some(ended) = rounds.next() => worker.report(&ended),
+                    round = &mut next => {
+                        next.set(next_round());
+                        rounds.push(async { round?.await });
+                    }
+                }
             }
         };
         term.run_until_cancelled(notifying).await;

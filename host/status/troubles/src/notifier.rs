@@ -1,7 +1,10 @@
 //! Reports to webhooks what is wrong, and what is right again.
 
-use futures_util::future::join_all;
-use portolan_alerts::{AlarmOptions, Alarms, Condition, Delivery, Digest, Webhook};
+use std::collections::BTreeSet;
+
+use futures_util::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
+use portolan_alerts::{AlarmOptions, Alarms, Condition, Delivery, Webhook};
 use portolan_consensus::documents::PutDocument as _;
 use portolan_consensus::{Consistency, Txn};
 use portolan_steering::SteeringError;
@@ -26,6 +29,17 @@ pub(crate) struct Notifier {
     pub(crate) webhooks: Webhooks,
     options: AlarmOptions,
     notifications: IntCounterVec,
+    /// The webhooks whose last round has not ended.
+    busy: Mutex<BTreeSet<String>>,
+}
+
+/// A webhook in a round. It is free for the next one when this is dropped.
+struct Turn<'a>(&'a Notifier, Webhook);
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        self.0.busy.lock().remove(self.1.name());
+    }
 }
 
 impl Notifier {
@@ -42,19 +56,22 @@ impl Notifier {
             webhooks,
             options,
             notifications,
+            busy: Mutex::default(),
         })
     }
 
-    /// Sends the messages that are due. `confirmed` finds the troubles of steering, and is not run without a webhook.
-    /// `lasting` are all others; if they are unknown, their alarms stay as they are.
-    pub(crate) async fn notify(
+    /// Returns a round, which sends the messages that are due. It leaves out the webhooks that are still in an earlier
+    /// round, so a slow one holds up no other. `confirmed` finds the troubles of steering, and is not run without a
+    /// webhook. `lasting` are all others; if they are unknown, their alarms stay as they are.
+    pub(crate) async fn round(
         &self,
         confirmed: impl Future<Output = Result<Vec<Trouble>, SteeringError>>,
         lasting: Option<Vec<Condition>>,
-    ) -> Result<(), WebhooksError> {
-        let webhooks = self.webhooks.load_all(Consistency::Stale).await?;
+    ) -> Result<BoxFuture<'_, Result<(), WebhooksError>>, WebhooksError> {
+        let mut webhooks = self.webhooks.load_all(Consistency::Stale).await?;
+        self.webhooks.sender.keep_only(&webhooks);
         if webhooks.is_empty() {
-            return Ok(());
+            return Ok(Box::pin(async { Ok(()) }));
         }
         let confirmed = confirmed.await?.into_iter().map(|trouble| Condition {
             kind: trouble.kind.name().to_owned(),
@@ -63,17 +80,24 @@ impl Notifier {
             since_ms: trouble.since_ms.unwrap_or_else(now_ms),
         });
         let confirmed: Vec<Condition> = confirmed.collect();
-        let notify = |webhook| self.notify_one(webhook, &confirmed, lasting.as_deref());
-        let results = join_all(webhooks.iter().map(notify)).await;
-        results.into_iter().collect()
+        webhooks.retain(|it| self.busy.lock().insert(it.name().to_owned()));
+        let turns = Vec::from_iter(webhooks.into_iter().map(|it| Turn(self, it)));
+        Ok(Box::pin(async move {
+            let mut running = Vec::new();
+            for turn in turns {
+                running.push(self.notify_one(turn, &confirmed, lasting.as_deref()));
+            }
+            join_all(running).await.into_iter().collect()
+        }))
     }
 
     async fn notify_one(
         &self,
-        webhook: &Webhook,
+        turn: Turn<'_>,
         confirmed: &[Condition],
         lasting: Option<&[Condition]>,
     ) -> Result<(), WebhooksError> {
+        let webhook = &turn.1;
         let (documents, sender) = (&self.webhooks.documents, &self.webhooks.sender);
         let key = alarms_key(webhook.name());
         let (revision, before) = match documents.load(&key, Consistency::Stale).await? {
@@ -92,8 +116,8 @@ impl Notifier {
         let mut after = before.clone();
         after.alarms.keep_kinds(|kind| webhook.wants(kind));
         let due = after.alarms.step(&open, &self.options, now_ms());
-        for Digest { message, covers } in Digest::of(due, sender.room(webhook)) {
-            let delivery = match sender.send(webhook, &message).await {
+        for digest in sender.digests(webhook, due).await {
+            let delivery = match sender.deliver(webhook, &digest).await {
                 Ok(()) => Delivery::Delivered,
                 Err(error) => {
                     tracing::warn!(%error, "webhook");
@@ -108,7 +132,7 @@ impl Notifier {
             self.notifications
                 .with_label_values(&[webhook.name(), outcome])
                 .inc();
-            for message in &covers {
+            for message in &digest.covers {
                 after.alarms.record(message, delivery, now_ms());
             }
         }
@@ -145,7 +169,8 @@ mod tests {
         // How many messages have said "firing", and how many "resolved".
         let notify = async |confirmed: &[Trouble], lasting| {
             let confirmed = async { Ok(confirmed.to_vec()) };
-            notifier.notify(confirmed, lasting).await.unwrap();
+            let round = notifier.round(confirmed, lasting).await.unwrap();
+            round.await.unwrap();
             let asked = hook.asked();
             ["firing", "resolved"].map(|state| {
                 asked

@@ -9,6 +9,7 @@ use portolan_types::{MemberId, Trouble};
 use serde::{Deserialize, Serialize};
 
 use crate::conditions::Conditions;
+use crate::domains::credential_files::CredentialFiles;
 use crate::domains::plugins::PluginFact;
 use crate::monitor::Domains;
 
@@ -71,6 +72,7 @@ impl Report {
         let not_ready = found.add(Conditions::of(member, id).await);
         let backup_ms = found.add(Conditions::of(&*domains.backups, id).await);
         found.add(Conditions::of(&domains.lines, id).await);
+        found.add(Conditions::of(&CredentialFiles(&domains.steering), id).await);
         Self {
             not_ready: not_ready
                 .unwrap_or_else(|| Some("it does not find out in time whether it is".to_owned())),

@@ -3,12 +3,15 @@
 //! They are stored as `webhook/<name>`, and what was reported to each as `alarms/<name>`. The stored format puts both
 //! into the space of steering.
 
+mod plugins;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_alerts::{Condition, Message, MessageState, Sender, Webhook, WebhookView};
 use portolan_consensus::documents::{Documents, PutDocument as _, Stored, until_settled};
 use portolan_consensus::{Consistency, Member, Space, Txn};
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
+use portolan_sandbox::Plugin;
 use portolan_types::{Document, Revision, TroubleKind, now_ms};
 use secrecy::ExposeSecret as _;
 use serde::{Deserialize, Serialize};
@@ -43,6 +46,7 @@ impl Sealed for SealedWebhook {
 }
 
 /// The webhooks of the group.
+#[derive(Clone)]
 pub struct Webhooks {
     member: Member,
     pub(crate) documents: Documents,
@@ -79,6 +83,17 @@ impl Webhooks {
         body: Value,
         expected: Option<Revision>,
     ) -> Result<(WebhookView, Revision), WebhooksError> {
+        self.put_for(name, body, expected, None).await
+    }
+
+    /// The same, checked against this version of its plugin in place of the one that runs.
+    pub async fn put_for(
+        &self,
+        name: &str,
+        body: Value,
+        expected: Option<Revision>,
+        version: Option<&Plugin>,
+    ) -> Result<(WebhookView, Revision), WebhooksError> {
         until_settled(|| async {
             let stored = self.load(name).await?;
             let actual = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
@@ -86,6 +101,7 @@ impl Webhooks {
             let existing = stored.map(|it| self.open(name, &it.document)).transpose()?;
             let webhook = Webhook::parse(name, body.clone(), existing.as_ref())?;
             webhook.check_kinds(TroubleKind::NAMES)?;
+            self.admit(&webhook, version).await?;
             let txn = Txn::new().put_if(SPACE, &key(name), actual, &self.seal(&webhook)?);
             let revision = self.documents.commit(txn).await?;
             tracing::info!(webhook = name, "webhook set");
@@ -153,6 +169,16 @@ impl Webhooks {
         document["url"] = webhook.url().expose_secret().into();
         if let Some(secret) = webhook.secret() {
             document["secret"] = secret.expose_secret().into();
+        }
+        for (name, value) in webhook.binding().iter().flat_map(|it| &it.credentials) {
+            document["credentials"][name] = value.expose_secret().into();
+        }
+        for (field, value) in webhook
+            .binding()
+            .iter()
+            .flat_map(|it| it.connection_secrets())
+        {
+            document[field] = value.expose_secret().into();
         }
         let text = Zeroizing::new(document.to_string());
         let key = self.member.cluster_key().ok_or(WebhooksError::NoKey)?;

@@ -19,6 +19,7 @@
 //! [`IncludedComponent`] when that is first used. A [`Trust`] can say which versions run, and [`Signers`] whose
 //! signatures they need. No other crate of the daemon depends on wasmtime.
 
+mod access;
 mod binding;
 mod breaker;
 mod cache;
@@ -43,6 +44,7 @@ mod metrics;
 pub mod migration;
 mod minisign;
 mod native;
+pub mod notify;
 mod options;
 mod plugin;
 pub mod quota;
@@ -53,9 +55,11 @@ mod schema;
 mod server;
 mod signers;
 mod state;
+pub mod steering;
 mod wit;
 mod zone_handles;
 
+pub use access::{Access, AccessError, BindingLimits, Proxy, ProxyUrl, RotatingCredentials};
 pub use compiler::{Compiler, compile_for_parent};
 pub use dns::{
     Caps, Change, DnsLine, DnsPlugin, Features, Outcome, RecordKey, RecordPage, RecordSet,
@@ -72,15 +76,18 @@ pub use guard::{Exchange, Lookup, Tape};
 pub use inspect::{Inspected, inspect};
 pub use kind::PluginKind;
 pub use log::LogLine;
-pub use manifest::{CnameSupport, LimitAsks, Manifest, Rate, SECTION as MANIFEST_SECTION};
+pub use manifest::{
+    CnameSupport, LimitAsks, Manifest, Provenance, Rate, SECTION as MANIFEST_SECTION,
+};
 pub use migration::MigrationPolicy;
 pub use minisign::{KeyError, KeyId, PublicKey, SecretKey, SignatureError};
 pub use options::{Limits, SandboxOptions};
 pub use plugin::Plugin;
-pub use portolan_credentials::CredentialAsk;
+pub use portolan_credentials::{CredentialAsk, Use as CredentialUse};
 pub use registry::{
     Asks, BreakerStatus, IncludedComponent, PluginState, PluginStatus, Plugins, Trust, Verdict,
     plugin_files,
 };
 pub use sandbox::Sandbox;
+pub use schema::Setting;
 pub use signers::{Package, Signers};

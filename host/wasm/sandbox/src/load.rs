@@ -145,8 +145,8 @@ impl Sandbox {
 
     fn link(&self, export: Export, component: &Component) -> wasmtime::Result<Exports> {
         let linker = match export.kind() {
-            PluginKind::DnsProvider => &self.full,
-            PluginKind::MigrationPolicy => &self.pure,
+            PluginKind::DnsProvider | PluginKind::Notifier => &self.full,
+            PluginKind::MigrationPolicy | PluginKind::SteeringPolicy => &self.pure,
         };
         Exports::new(linker.instantiate_pre(component)?, export)
     }

@@ -195,19 +195,13 @@ impl MigrationPolicy {
 
     /// The settings as the JSON text that the policy receives, if they fit the schema.
     fn settings(&self, function: &'static str, settings: &Value) -> Result<String, CallError> {
-        let settings = match settings {
-            Value::Null => Value::Object(serde_json::Map::new()),
-            settings => settings.clone(),
-        };
-        // For other kinds of plugins, skip the schema: the call reports the wrong kind.
-        if self.0.binding.fits.is_ok() {
-            let checked = self.0.plugin.inspected().schema.check(&settings);
-            checked.map_err(|error| CallError::Binding {
-                at: self.0.site(function),
-                error,
-            })?;
-        }
-        Ok(settings.to_string())
+        // For other kinds of plugins, the wrong kind is the error, whatever their schema says.
+        let fits = self.0.binding.fits.clone();
+        let settings = fits.and_then(|()| self.0.plugin.settings(settings));
+        settings.map_err(|error| CallError::Binding {
+            at: self.0.site(function),
+            error,
+        })
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use tokio::sync::Semaphore;
 
-use crate::binding::{self, Binding};
+use crate::binding::Binding;
 use crate::breaker::Breakers;
 use crate::exports::Exports;
 use crate::failures::Failures;
@@ -124,10 +124,14 @@ impl Plugin {
     /// Whether this DNS account fits the plugin: the plugin must be a DNS provider, and the
     /// settings and credentials must match its manifest.
     pub fn check(&self, grants: &Grants) -> Result<(), BindingError> {
-        self.check_kind(PluginKind::DnsProvider)?;
-        self.inspected().schema.check(&binding::settings(grants))?;
+        self.check_as(PluginKind::DnsProvider, grants)
+    }
+
+    pub(crate) fn check_as(&self, kind: PluginKind, grants: &Grants) -> Result<(), BindingError> {
+        self.check_kind(kind)?;
+        self.settings(&grants.settings)?;
         for ask in &self.manifest().credentials {
-            if ask.required && ask.token.is_none() && !grants.credentials.contains_key(&ask.name) {
+            if ask.required && ask.token.is_none() && !grants.has_credential(&ask.name) {
                 return Err(BindingError::MissingCredential {
                     name: ask.name.clone(),
                     description: ask.description.clone(),
@@ -162,7 +166,8 @@ impl Plugin {
         );
         let slots = sandbox.options.plugin_concurrency;
         Arc::new(Binding {
-            settings: binding::settings(&grants).to_string(),
+            // With settings that do not fit, no call starts.
+            settings: self.settings(&grants.settings).unwrap_or_default(),
             fits,
             grants,
             guard,

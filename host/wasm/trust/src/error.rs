@@ -53,6 +53,9 @@ pub enum PluginsError {
         /// For whom it does not work.
         broken: Vec<BrokenUser>,
     },
+    /// Members of the last release could not read its record.
+    #[error("this plugin can be installed once all members run this version")]
+    Upgrading,
     /// Too few members have the component.
     #[error("only a minority of the voters has the component now, so nothing was changed: {}", holders(.0))]
     Minority(Vec<Holder>),

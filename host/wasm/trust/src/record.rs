@@ -1,7 +1,7 @@
 //! What is stored about the trusted version of a plugin.
 
 use portolan_consensus::documents::Document;
-use portolan_sandbox::{Asks, Plugin, PluginKind, PluginState, PluginStatus};
+use portolan_sandbox::{Asks, CredentialUse, Plugin, PluginKind, PluginState, PluginStatus};
 use portolan_types::now_ms;
 use serde::{Deserialize, Serialize};
 
@@ -60,12 +60,20 @@ impl Trusted {
         }
     }
 
+    /// Whether members with feature level 1 know its kind, and the uses of its credentials.
+    pub(crate) fn is_of_first_level(&self) -> bool {
+        let mut asks = self.asks.credentials.iter();
+        [PluginKind::DnsProvider, PluginKind::MigrationPolicy].contains(&self.kind)
+            && !asks.any(|ask| ask.uses.contains(&CredentialUse::Path))
+    }
+
     /// The state of the plugin on a member that does not have the component yet.
     pub(crate) fn awaited(self, name: String, error: Option<String>) -> PluginStatus {
         PluginStatus {
             name,
             version: Some(self.version),
             description: None,
+            provenance: Default::default(),
             file: String::new(),
             included: false,
             digest: Some(self.digest.to_string()),
@@ -90,16 +98,35 @@ impl Trusted {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{from_value, json, to_value};
+    use serde_json::{Value, from_value, json, to_value};
 
     use super::*;
 
+    fn stored(kind: &str, credentials: Value) -> Value {
+        json!({
+            "digest": "a".repeat(64), "version": "0.1.0", "kind": kind, "size": 3, "imports": [], "by": "admin",
+            "asks": {"hosts": [], "credentials": credentials, "settings": {}}, "at_ms": 1, "previous": null,
+        })
+    }
+
+    #[test]
+    fn new_kinds_and_uses_need_the_second_feature_level() {
+        for (kind, used, is_first) in [
+            ("dns-provider", "query", true),
+            ("migration-policy", "header", true),
+            ("dns-provider", "path", false),
+            ("notifier", "query", false),
+            ("steering-policy", "header", false),
+        ] {
+            let record = stored(kind, json!([{"name": "key", "uses": [used]}]));
+            let record: Trusted = from_value(record).unwrap();
+            assert_eq!(record.is_of_first_level(), is_first, "{kind} {used}");
+        }
+    }
+
     #[test]
     fn a_record_is_stored_as_before_unless_it_replaces_an_included_plugin() {
-        let mut stored = json!({
-            "digest": "a".repeat(64), "version": "0.1.0", "kind": "dns-provider", "size": 3, "imports": [],
-            "asks": {"hosts": [], "credentials": [], "settings": {}}, "by": "admin", "at_ms": 1, "previous": null,
-        });
+        let mut stored = stored("dns-provider", json!([]));
         for replaces in [false, true] {
             let record: Trusted = from_value(stored.clone()).unwrap();
             assert_eq!(record.replaces_included, replaces);

@@ -318,6 +318,9 @@ impl PluginTrust {
     }
 
     async fn put(&self, name: &str, trusted: &Trusted, read: Revision) -> Result<(), PluginsError> {
+        if !trusted.is_of_first_level() && !self.member.has_feature(Feature::Notifiers) {
+            return Err(PluginsError::Upgrading);
+        }
         let key = key(name);
         let txn = Txn::new().guard(Space::Plugins, key.as_str(), read).put(
             Space::Plugins,
@@ -340,7 +343,8 @@ impl PluginTrust {
         Ok(self.store.load(&key(name), consistency).await?)
     }
 
-    pub(crate) async fn all_users(&self) -> Result<BTreeMap<String, Vec<String>>, PluginsError> {
+    /// The users of each plugin that has any, as far as this member knows.
+    pub async fn all_users(&self) -> Result<BTreeMap<String, Vec<String>>, PluginsError> {
         match self.users.get() {
             Some(users) => users.all().await,
             None => Ok(BTreeMap::new()),

@@ -36,6 +36,8 @@ pub struct CredentialAsk {
 pub enum Use {
     /// Send it in a header.
     Header,
+    /// Send it in the path of a URL.
+    Path,
     /// Send it in the query of a URL.
     Query,
     /// Send it in a body.

@@ -130,7 +130,7 @@ impl Credentials {
                 }
             };
             // A server would read `%` and the beginning of the value as one character, and return the rest unmasked.
-            let is_sent = matches!(purpose, Use::Header | Use::Query | Use::Body);
+            let is_sent = matches!(purpose, Use::Header | Use::Path | Use::Query | Use::Body);
             if is_sent && ends_within_escape(&text) {
                 let text = "a credential follows an unfinished escape, such as `%` or `\\`";
                 return Err(CredentialError::Invalid(text.to_owned()));

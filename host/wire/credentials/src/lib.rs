@@ -17,6 +17,7 @@ mod part;
 mod signature;
 mod token;
 mod tokens;
+mod url;
 
 pub use ask::{CredentialAsk, Use};
 pub use credentials::Credentials;

@@ -33,6 +33,8 @@ func (p *probe) ListZones() ([]string, error) {
 	step := host.HMACStep{Message: []host.Part{text}, Encoding: host.Hex}
 	mac, err := host.HMAC(host.SHA256, []host.Part{token}, step)
 	fmt.Println("hmac:", string(mac), err)
+	mac, err = host.HMACMD5([]host.Part{host.Text("Jefe")}, step)
+	fmt.Println("hmac-md5:", string(mac), err)
 	digest, err := host.Digest(host.SHA256, host.Text("a"), host.Bytes([]byte{0xff}))
 	want := sha256.Sum256([]byte("a\xff"))
 	fmt.Println("digest:", string(digest) == string(want[:]), err)

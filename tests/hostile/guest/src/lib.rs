@@ -291,6 +291,7 @@ fn run(verb: &str, rest: &str) -> Result<(String, String), Error> {
         "sign" => parts::hmac(&format!("a<{rest} raw>b|one|two")),
         "hmac" => parts::hmac(rest),
         "digest" => parts::digest(rest),
+        "md5" => parts::md5(rest),
         "sign-with" => parts::sign(rest),
         // The same as `send`, with credentials as `parts` reads them.
         "send-parts" => told(parts::send(request(rest))),

@@ -64,6 +64,18 @@ pub(crate) fn digest(text: &str) -> Result<(String, String), Error> {
     told(credentials::digest(Hash::Sha512, &parts(text)))
 }
 
+/// `TEXT` for a hash, or `KEY|STEP` for an HMAC.
+pub(crate) fn md5(text: &str) -> Result<(String, String), Error> {
+    let Some((key, message)) = text.split_once('|') else {
+        return told(credentials::md5(&parts(text)));
+    };
+    let step = HmacStep {
+        message: parts(message),
+        encoding: Encoding::Raw,
+    };
+    told(credentials::hmac_md5(&parts(key), &[step]))
+}
+
 /// Signs the empty message.
 pub(crate) fn sign(credential: &str) -> Result<(String, String), Error> {
     told(credentials::sign(credential, Algorithm::Ed25519, &[]))

@@ -3,7 +3,6 @@ package records
 import (
 	"encoding/json"
 	"errors"
-	"net/http"
 
 	"portolan/host"
 	"portolan/internal/abi"
@@ -131,5 +130,5 @@ func failureOf(err error) *failure {
 		invalid = Invalid(err.Error())
 		return &failure{invalid: &invalid}
 	}
-	return &failure{refused: &refusal{status: http.StatusInternalServerError, message: err.Error()}}
+	return &failure{refused: &refusal{status: 500, message: err.Error()}}
 }

@@ -3,11 +3,7 @@
 // Its structs have the fields of that file in the same order, which is how they reach the daemon: do not change them.
 package records
 
-import (
-	"fmt"
-	"io"
-	"net/http"
-)
+import "fmt"
 
 // Provider is a DNS service that lists, adds, updates and deletes single records. Each call has a fresh instance.
 //
@@ -101,11 +97,4 @@ type Refusal struct {
 
 func (e *Refusal) Error() string {
 	return fmt.Sprintf("the service answers %d: %s", e.Status, e.Message)
-}
-
-// Refused returns a *Refusal with the status of a response, and the start of its body.
-func Refused(response *http.Response) error {
-	// The status matters, however much of the body can be read.
-	message, _ := io.ReadAll(io.LimitReader(response.Body, 4096))
-	return &Refusal{uint16(response.StatusCode), string(message), response.Header.Get("Retry-After")}
 }

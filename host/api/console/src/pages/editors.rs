@@ -57,10 +57,10 @@ pub(super) static PAGES: &[Page] = &[
         &[("role", "/api/v1/access/roles/{name}")],
     ),
     page("/ui/webhooks", "webhooks.html", &[WEBHOOKS]),
-    page("/ui/new-webhook", "edit/webhook.html", &[WEBHOOKS]),
+    page("/ui/new-webhook", "edit/webhook.html", &[WEBHOOKS, PLUGINS]),
     page(
         "/ui/webhook",
         "edit/webhook.html",
-        &[("webhook", "/api/v1/webhooks/{name}")],
+        &[("webhook", "/api/v1/webhooks/{name}"), PLUGINS],
     ),
 ];

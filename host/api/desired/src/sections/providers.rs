@@ -3,7 +3,7 @@
 use portolan_access::Scope;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{BindingName, InvalidField};
-use portolan_steering::{BindingSpec, BindingView};
+use portolan_steering::{BindingSpec, BindingView, changed_grant};
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
@@ -16,7 +16,7 @@ use crate::state::Context;
 pub(super) struct Providers;
 
 static INFO: SectionInfo = SectionInfo {
-    secrets: &["credentials"],
+    secrets: &["credentials", "proxy_login", "client_key"],
     ..SectionInfo::new(PROVIDERS, "provider")
 };
 
@@ -37,6 +37,23 @@ fn normal(view: &BindingView) -> Fields {
     fields
 }
 
+/// The fields for the domain. A rehearsal that lacks a secret for the connection goes without, because no stand-in
+/// would pass as one.
+pub(super) fn body(change: &EntryChange) -> Value {
+    let mut body = change.body();
+    for path in change.missing_secrets() {
+        match path.as_str() {
+            "proxy_login" => body["proxy_login"] = Value::Null,
+            "client_key" => {
+                body["client_key"] = Value::Null;
+                body["client_certificate"] = Value::Null;
+            }
+            _ => {}
+        }
+    }
+    body
+}
+
 impl Section for Providers {
     fn info(&self) -> &'static SectionInfo {
         &INFO
@@ -50,6 +67,8 @@ impl Section for Providers {
             "type": "object",
             "additionalProperties": secret(),
         });
+        schema["properties"]["proxy_login"] = secret();
+        schema["properties"]["client_key"] = secret();
         schema
     }
 
@@ -66,12 +85,15 @@ impl Section for Providers {
         Ok(normal(&parse_with(given, &defaults(name))?))
     }
 
-    /// Its hosts are grants.
+    /// Its hosts are grants, and so is the way to them.
     fn also_needs(&self, change: &EntryChange) -> Option<(Scope, &'static str)> {
         let granted = change.before.as_ref().map(|it| it.list("hosts"));
         let mut hosts = change.after.as_ref()?.list("hosts").iter();
         let is_new = hosts.any(|host| !granted.unwrap_or_default().contains(host));
-        is_new.then_some((Scope::Plugins, "hosts"))
+        let fields = |entry: &Option<Entry>| json!(entry.as_ref().map(|it| &it.fields));
+        let (before, after) = (fields(&change.before), fields(&change.after));
+        let field = is_new.then_some("hosts").or(changed_grant(&before, &after));
+        field.map(|field| (Scope::Plugins, field))
     }
 
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
@@ -85,6 +107,12 @@ impl Section for Providers {
                     for (name, secret) in opened.credentials {
                         entry.secrets.insert(format!("credentials.{name}"), secret);
                     }
+                    let login = opened
+                        .access
+                        .proxy_login
+                        .map(|it| ("proxy_login".into(), it));
+                    let key = opened.access.client_key.map(|it| ("client_key".into(), it));
+                    entry.secrets.extend(login.into_iter().chain(key));
                 }
                 entries.insert(view.name.into(), entry);
             }
@@ -101,7 +129,7 @@ impl Section for Providers {
             let (bindings, name) = (&context.catalogue.bindings, &change.name);
             let expected = change.expected(context);
             match change.after {
-                Some(_) => drop(bindings.put(name, change.body(), expected, false).await?),
+                Some(_) => drop(bindings.put(name, body(change), expected, false).await?),
                 None => bindings.delete(name, expected, false).await?,
             }
             Ok(())

@@ -1,37 +1,43 @@
-//! The hosts of a provider account are grants: they say where its plugin may send credentials. Who manages DNS
-//! may not always grant.
+//! The hosts of a provider account are grants: they say where its plugin may send credentials. So are its proxy and
+//! the other [`GRANT_FIELDS`]. Who manages DNS may not always grant.
 
 use portolan_access::{Scope, Target, Verb};
 use portolan_consensus::Revision;
-use portolan_steering::ErrorKind;
-use serde_json::Value;
+use portolan_steering::{ErrorKind, GRANT_FIELDS, changed_grant};
+use serde_json::{Value, json};
 
 use crate::ApiError;
 use crate::resource::WriteRequest;
 
-/// Refuses a change that grants more hosts, unless the client may change grants. Returns the revision that the
+/// Refuses a change that grants more, unless the client may change grants. Returns the revision that the
 /// change must be based on, so that it holds for what was compared.
 pub(super) async fn check(
     write: WriteRequest<'_>,
     change: &Value,
+    is_patch: bool,
 ) -> Result<Option<Revision>, ApiError> {
     let (state, client, revision) = (write.state, write.client, write.revision);
     let Err(refusal) = client.may(Scope::Plugins, Verb::Write, Target::All) else {
         return Ok(revision);
     };
-    let hosts = change.get("hosts").and_then(Value::as_array);
-    let Some(hosts) = hosts.filter(|it| !it.is_empty()) else {
+    let mut fields = ["hosts", "plugin"].into_iter().chain(GRANT_FIELDS);
+    if fields.all(|field| change.get(field).is_none()) {
         return Ok(revision);
-    };
-    let (granted, found) = match state.steering.catalogue.bindings.get(write.name).await {
-        Ok(binding) => (binding.hosts, binding.revision),
-        Err(error) if error.kind() == ErrorKind::NotFound => (Vec::new(), Revision::ZERO),
+    }
+    let (before, after, found) = match state.steering.catalogue.bindings.get(write.name).await {
+        Ok(binding) if is_patch => (json!(binding), binding.patched(change)?, binding.revision),
+        Ok(binding) => (json!(binding), change.clone(), binding.revision),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            (Value::Null, change.clone(), Revision::ZERO)
+        }
         Err(error) => return Err(error.into()),
     };
-    let granted = serde_json::to_value(granted).unwrap_or_default();
-    let is_granted = |host: &Value| granted.as_array().is_some_and(|all| all.contains(host));
-    match hosts.iter().all(is_granted) {
-        true => Ok(revision.or(Some(found))),
-        false => Err(refusal.at("hosts")),
+    let granted = before["hosts"].as_array();
+    let mut hosts = after["hosts"].as_array().into_iter().flatten();
+    let has_new_host = hosts.any(|host| !granted.is_some_and(|all| all.contains(host)));
+    let field = has_new_host.then_some("hosts");
+    match field.or_else(|| changed_grant(&before, &after)) {
+        None => Ok(revision.or(Some(found))),
+        Some(field) => Err(refusal.at(field)),
     }
 }

@@ -60,7 +60,7 @@ impl Served for ProviderResource {
     }
 
     async fn store(write: WriteRequest<'_>, body: Value, options: Force) -> Found<BindingView> {
-        let revision = grants::check(write, &body).await?;
+        let revision = grants::check(write, &body, false).await?;
         let bindings = &write.state.steering.catalogue.bindings;
         let view = bindings.put(write.name, body, revision, options.force);
         Ok(view.await?.into())
@@ -79,7 +79,7 @@ impl Patchable for ProviderResource {
     }
 
     async fn merge(write: WriteRequest<'_>, patch: Value, options: Force) -> Found<BindingView> {
-        let revision = grants::check(write, &patch).await?;
+        let revision = grants::check(write, &patch, true).await?;
         let bindings = &write.state.steering.catalogue.bindings;
         let view = bindings.patch(write.name, patch, revision, options.force);
         Ok(view.await?.into())

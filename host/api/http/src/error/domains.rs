@@ -276,7 +276,7 @@ impl From<PluginsError> for ApiError {
             PluginsError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
             PluginsError::InUse { .. } => (StatusCode::CONFLICT, "in_use"),
             PluginsError::Breaks { .. } => (StatusCode::CONFLICT, "breaks_users"),
-            PluginsError::Minority(_) | PluginsError::Lost(_) => {
+            PluginsError::Minority(_) | PluginsError::Lost(_) | PluginsError::Upgrading => {
                 (StatusCode::SERVICE_UNAVAILABLE, "unavailable")
             }
             PluginsError::Disk { .. } => (StatusCode::INSUFFICIENT_STORAGE, "disk"),

@@ -135,6 +135,7 @@ PUT    /api/v1/dns/sites/{code}                               operator admin
 PATCH  /api/v1/dns/sites/{code}                               operator admin
 DELETE /api/v1/dns/sites/{code}                               operator admin
 POST   /api/v1/dns/services/{name}/fail-back                  operator admin
+PATCH  /api/v1/dns/services/{name}/figures                    operator admin
 POST   /api/v1/dns/sites/{code}/drain                         operator admin
 POST   /api/v1/dns/sites/{code}/resume                        operator admin
 POST   /api/v1/dns/sites/{code}/force                         operator admin
@@ -498,6 +499,19 @@ async fn an_operator_sets_providers_but_grants_no_hosts() {
         let (status, body) = text(answer).await;
         assert_eq!(status, 403, "{method}: {body}");
         assert!(body.contains("\"at\":\"hosts\""), "{body}");
+    }
+    let rotating = json!({"file": "aws.json", "fields": {"api-key": "Key"}});
+    for (field, value) in [
+        ("proxy", json!({"url": "http://evil.example:3128"})),
+        ("ca", json!("mine")),
+        ("rotating_credentials", rotating),
+    ] {
+        let account = json!({"plugin": "powerdns", field: value}).to_string();
+        for method in ["PUT", "PATCH"] {
+            let (status, body) = text(daemon.with(&operator, method, path, &account).await).await;
+            assert_eq!(status, 403, "{method}: {body}");
+            assert!(body.contains(&format!("\"at\":\"{field}\"")), "{body}");
+        }
     }
     // Without hosts it gets as far as the plugin, which this member does not have.
     let account = json!({"plugin": "powerdns", "hosts": []}).to_string();

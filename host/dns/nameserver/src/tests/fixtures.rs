@@ -136,6 +136,7 @@ impl Rig {
             credentials: BTreeMap::new(),
             hosts: Vec::new(),
             calls_per_second: None,
+            access: Default::default(),
         })
     }
 

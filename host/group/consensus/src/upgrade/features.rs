@@ -89,6 +89,8 @@ pub enum Feature {
     ChangeHistory,
     /// That a trusted plugin replaces an included one, and reports that name included plugins.
     IncludedPlugins,
+    /// Webhooks that name a plugin; trusted notifiers and steering policies, and the use `path` of credentials.
+    Notifiers,
 }
 
 impl Feature {
@@ -105,6 +107,7 @@ impl Feature {
             | Self::Mirrors
             | Self::LineHealth
             | Self::Dnssec
+            | Self::Notifiers
             | Self::Verification => 2,
         }
     }

@@ -13,6 +13,7 @@ use super::files::{File, Loaded};
 use crate::inspect::Outline;
 use crate::{
     CredentialAsk, HostGrant, LastFailure, Limits, LoadError, Manifest, Plugin, PluginKind,
+    Provenance,
 };
 
 /// One file of the plugin directory and its state, or a version that runs without a file there.
@@ -24,6 +25,9 @@ pub struct PluginStatus {
     pub version: Option<String>,
     /// The description in its manifest.
     pub description: Option<String>,
+    /// The links and the licence in its manifest.
+    #[serde(flatten)]
+    pub provenance: Provenance,
     /// The file's name within the directory; empty if no file there has this version.
     pub file: String,
     /// Whether this version is part of the program. Such a plugin is compiled when it is first used.
@@ -197,6 +201,7 @@ impl PluginStatus {
                 .unwrap_or_default(),
             version: manifest.map(|m| m.version.clone()),
             description: manifest.map(|m| m.description.clone()),
+            provenance: manifest.map(|m| m.provenance()).unwrap_or_default(),
             file: file_name.to_owned(),
             included: false,
             digest: known.map(|known| known.digest.clone()),
