@@ -150,6 +150,9 @@ fuzz:
 	@for target in $(or $(TARGETS),manifest component url dns dyndns json text zone import time state lines networks form search index); do echo "$$target"; \
 	  target/debug/fuzz target/fuzz/$$target -artifact_prefix=target/fuzz/$$target/ -verbosity=0 -print_funcs=0 \
 	    -print_final_stats=1 -timeout=10 -max_total_time=$(or $(SECONDS),60) || exit; done
+ifeq ($(TARGETS),)
+	go=$$(tests/conda.sh go) && CGO_ENABLED=0 "$$go" -C plugins/westcn test -fuzz . -fuzztime $(or $(SECONDS),60)s
+endif
 
 ## The reference of the SDK, in target/doc/portolan_plugin.
 doc:

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 
 work=$(realpath -m "${CARGO_TARGET_DIR:-target}/install-test")
 toolchain=$(rustc --print sysroot)
-rm -rf "$work/home"
+rm -rf "${work:?}/home"
 mkdir -p "$work/home" "$work/target"
 # Cargo would take the crates of an earlier commit for current.
 find "$work/target" -path '*/.fingerprint/portolan*' -delete

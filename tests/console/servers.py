@@ -142,7 +142,7 @@ class World:
     def wait_for_plugins(self, member, expected):
         def states():
             plugins = member.call("GET", "/api/v1/plugins")["plugins"]
-            return sorted(it["state"] for it in plugins if it["file"] or it["accepted"] or not it["included"])
+            return sorted(it["state"] for it in plugins if it["file"] or it.get("accepted") or not it["included"])
 
         eventually(f"plugins that are {expected}", lambda: states() == expected, seconds=180)
 

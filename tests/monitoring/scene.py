@@ -52,8 +52,10 @@ class Scene:
         self.plugins = self.new_folder("plugins")
         for plugin in ["rfc2136", "powerdns"]:
             shutil.copy(PLUGINS / f"{plugin}.wasm", self.plugins)
+        # An empty custom section gives it another digest than the included one, which the learner has.
+        (self.plugins / "drain.wasm").write_bytes((PLUGINS / "drain.wasm").read_bytes() + b"\0\2\1x")
         self.dns_port = free_port()
-        # The learner has no plugins, and fetches none, so that they are compiled only once.
+        # The learner uses no plugins, and fetches none, so that they are compiled only once.
         shared = {"PORTOLAN_PLUGINS_TRUST": "directory", "PORTOLAN_RAFT_PROFILE": "wan"}
         own = {
             "PORTOLAN_PLUGINS": str(self.plugins),

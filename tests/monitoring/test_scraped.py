@@ -9,7 +9,7 @@ from prometheus import Unknown
 from scene import Scene
 from shipped import DASHBOARDS, RULES
 
-# The learner has no plugins, and the disk of a busy machine may really be slow.
+# The leader has its own build of a plugin, and the disk of a busy machine may really be slow.
 EXPECTED_AT_REST = {"PortolanPluginsDiffer", "PortolanDiskSlow"}
 CAUSED = ["MemberDown", "MemberUnavailable", "SiteDown", "ZoneFailing", "NodeDown", "Failover", "PluginFailed"]
 

@@ -1,0 +1,22 @@
+package main
+
+import (
+	"testing"
+	"unicode/utf8"
+)
+
+// Any bytes decode to UTF-8, and what has no unknown character encodes to the same text again.
+func FuzzGBK(f *testing.F) {
+	for _, seed := range []string{"", "a\\", "\xb5\xe7\xd0\xc5", "\x81\\", "\xfe\xfe", "\x81", "\xff\x80"} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, input []byte) {
+		text := string(fromGBK(input))
+		if !utf8.ValidString(text) {
+			t.Fatalf("%q decodes to %q", input, text)
+		}
+		if encoded, ok := toGBK(text); ok && encoded != string(input) {
+			t.Fatalf("%q decodes to %q, which encodes to %q", input, text, encoded)
+		}
+	})
+}
