@@ -19,7 +19,7 @@ use std::time::Instant;
 use portolan_cocoa_wire::NodeInfo;
 use portolan_credentials::Credentials;
 use portolan_lines::{Service, Site};
-use portolan_sandbox::{MANIFEST_SECTION, Manifest, admitted_url, inspect};
+use portolan_sandbox::{MANIFEST_SECTION, Manifest, ProxyUrl, admitted_url, inspect};
 use portolan_tsig::{Algorithm, Dialogue, Expect, Key, SignedRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -37,7 +37,17 @@ pub struct Target {
 }
 
 /// All of them.
-pub static TARGETS: [Target; 16] = [
+pub static TARGETS: [Target; 17] = [
+    Target {
+        name: "proxy",
+        check: proxy,
+        seeds: || {
+            vec![
+                "socks5h://[::1]:1080".into(),
+                "HTTP://a.example:3128/".into(),
+            ]
+        },
+    },
     Target {
         name: "index",
         check: plugin_index::read,
@@ -189,6 +199,17 @@ fn url(input: &[u8]) -> bool {
         (sent.scheme_str(), authority),
         (Some("https"), "api.example.com")
     );
+    true
+}
+
+/// The stored form of a proxy names the same one, and has no login.
+fn proxy(input: &[u8]) -> bool {
+    let Ok(url) = String::from_utf8_lossy(input).parse::<ProxyUrl>() else {
+        return false;
+    };
+    let stored = url.to_string();
+    assert!(!stored.contains('@'));
+    assert_eq!(stored.parse(), Ok(url));
     true
 }
 

@@ -26,6 +26,7 @@ mod health;
 mod host;
 mod left_out;
 mod line_history;
+pub mod mirror_limits;
 mod observed;
 mod owners;
 mod policy;

@@ -4,7 +4,6 @@ mod basis;
 mod clusters;
 mod comparison;
 mod draft;
-mod limits;
 mod ownership;
 
 use std::collections::{BTreeMap, HashMap};
@@ -16,7 +15,7 @@ use portolan_dns::{
     Caps, Desired, DnsProvider as _, DomainName, LineCode, Observation, Ownership, Plan, RecordKey,
     Refusal, ServiceName, ZoneName,
 };
-use portolan_lines::{Composed, Served, Target, compose};
+use portolan_lines::{Composed, Served, Target, compose, mirror_limits};
 use portolan_steering_store::{
     BindingIdentity, DesiredSets, NameDocuments, Scope, ServicesAt, SteeringError,
     SteeringSnapshot, SteeringStore, ZoneCopy, ZoneRecords, ZoneServices, keys, revision_of,
@@ -173,7 +172,7 @@ impl Planner {
             .await?;
         let unheld = unheld
             .iter()
-            .map(|set| limits::warning(set, &caps.features));
+            .map(|set| mirror_limits::warning(set, &caps.features));
         plan.warnings.extend(unheld);
         let strays = observed.strays.iter().take(STRAYS_NAMED);
         plan.warnings.extend(strays.map(|key| Refusal {
@@ -239,9 +238,9 @@ impl Planner {
         let (addresses, weights) = (snapshot.addresses(), snapshot.weights());
         let compose_for = |own, caps: &Caps| compose(own, &services, &addresses, &weights, caps);
         let composed = compose_for(own, &caps);
-        let full = limits::with_lines_and_weights(&caps).filter(|_| held.is_mirrored);
+        let full = mirror_limits::with_lines_and_weights(&caps).filter(|_| held.is_mirrored);
         let unheld = full.map_or_else(Vec::new, |full| {
-            limits::unheld(compose_for(Vec::new(), &full), &composed, &caps.features)
+            mirror_limits::unheld(compose_for(Vec::new(), &full), &composed, &caps.features)
         });
         Ok(Composition {
             names,

@@ -7,11 +7,11 @@ use portolan_dns::{
     Caps, Desired, DnsProvider as _, LineCode, Observation, Ownership, Plan, PlanInput, RecordKey,
     ZoneName, decide, leave_out_paused, normalize,
 };
+use portolan_lines::mirror_limits;
 use portolan_lines::{Composed, Served, Site, ZoneContext, fit, use_cnames};
 use portolan_steering_store::{SteeringError, SteeringSnapshot};
 use portolan_types::now_ms;
 
-use super::limits;
 use crate::hosts::cname_targets;
 
 /// What a comparison depends on, besides the desired, the existing and the owned record sets.
@@ -75,7 +75,7 @@ impl Comparer<'_> {
         let translation = line_map.translate(&mut desired, &mut kept, &mut observed.sets);
         leave_out_paused(&mut desired, &caps.features, observed);
         let reduced = match held.is_mirrored {
-            true => limits::reduce(&mut desired, &caps.features),
+            true => mirror_limits::reduce(&mut desired, &caps.features),
             false => Vec::new(),
         };
         let normalized = normalize(provider, zone, caps, &desired, observed)

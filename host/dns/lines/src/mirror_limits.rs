@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_dns::{
     Caps, Desired, DomainName, Features, RecordKey, RecordType, RecordValue, Refusal,
 };
-use portolan_lines::Composed;
+
+use crate::Composed;
 
 /// The same capabilities with lines and weights. None if nothing is missing.
-pub(super) fn with_lines_and_weights(caps: &Caps) -> Option<Caps> {
+pub fn with_lines_and_weights(caps: &Caps) -> Option<Caps> {
     let mut full = caps.clone();
     (full.features.lines, full.features.weights) = (true, true);
     (full.features != caps.features).then_some(full)
@@ -20,7 +21,7 @@ pub(super) fn with_lines_and_weights(caps: &Caps) -> Option<Caps> {
 
 /// The record sets of services that have a line or weights in `full`, and have lost them in what was composed for
 /// this provider.
-pub(super) fn unheld(full: Composed, composed: &Composed, features: &Features) -> Vec<Desired> {
+pub fn unheld(full: Composed, composed: &Composed, features: &Features) -> Vec<Desired> {
     let refused: BTreeSet<&RecordKey> = composed.refused.iter().map(|it| &it.key).collect();
     let is_lost = |set: &Desired| {
         let found = composed.desired.binary_search_by(|it| it.key.cmp(&set.key));
@@ -40,7 +41,7 @@ fn lacks_weights(set: &Desired, features: &Features) -> bool {
 }
 
 /// The warning for a record set whose line or weights the provider lacks.
-pub(super) fn warning(set: &Desired, features: &Features) -> Refusal {
+pub fn warning(set: &Desired, features: &Features) -> Refusal {
     let reason = match lacks_line(set, features) {
         true => "this provider has no lines, so its clients get the record set of `default`",
         false => "this provider has no weights, so it answers with all values alike",
@@ -53,7 +54,7 @@ pub(super) fn warning(set: &Desired, features: &Features) -> Refusal {
 
 /// Leaves out the lines and weights that the provider cannot hold. A line without a `default` to fall back to stays,
 /// and is refused later. Returns a warning for each set whose clients notice the difference.
-pub(super) fn reduce(desired: &mut Vec<Desired>, features: &Features) -> Vec<Refusal> {
+pub fn reduce(desired: &mut Vec<Desired>, features: &Features) -> Vec<Refusal> {
     let on_lines = desired.iter().filter(|set| lacks_line(set, features));
     let needed: BTreeSet<&DomainName> = on_lines.map(|set| &set.key.name).collect();
     let mut defaults: BTreeMap<DomainName, Vec<RecordType>> = BTreeMap::new();
