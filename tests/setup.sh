@@ -59,7 +59,14 @@ install_kvrocks() {
   type -P kvrocks >/dev/null || tests/conda.sh kvrocks >/dev/null || [ -z "${PORTOLAN_TESTS_STRICT:-}" ] || skipped
 }
 
+# The Valkey from PyPI is built without TLS.
+install_valkey_with_tls() {
+  tests/conda.sh valkey-server >/dev/null || [ -z "${PORTOLAN_TESTS_STRICT:-}" ]
+}
+
 skipped() {
+  [ -x target/conda/valkey-server/bin/valkey-server ] ||
+    echo "SKIPPED: the tests of TLS on Valkey. They need micromamba, mamba or conda on PATH." >&2
   has_kvrocks && return
   cat >&2 <<'END'
 SKIPPED, since there is no Kvrocks: the engine's suite, the cluster stories and the clusters' fault run on Kvrocks.
@@ -71,7 +78,7 @@ END
 
 case "${1:-}" in
   build) targets ;;
-  test) targets; packages "$(cat tests/debian-packages.txt)"; install_kvrocks ;;
+  test) targets; packages "$(cat tests/debian-packages.txt)"; install_kvrocks; install_valkey_with_tls ;;
   bench) packages "gdnsd knot-module-geoip" ;;
   skipped) skipped ;;
   *) echo "usage: $0 build|test|bench|skipped" >&2; exit 2 ;;

@@ -70,11 +70,11 @@ async fn cluster(shards: &Arc<Shards>, member: &Member, twin: &Twin, number: usi
         name: name.clone(),
         nodes: NewNodes {
             nodes: nodes.collect(),
-            username: String::new(),
             password: PASSWORD.to_owned().into(),
+            ..NewNodes::default()
         },
         replicas: NODES_PER_SHARD,
-        engine: None,
+        ..NewCluster::default()
     };
     let push = shards.create_cluster(NAMESPACE, wanted).await;
     let push = push.expect("create a cluster");

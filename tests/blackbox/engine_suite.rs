@@ -41,6 +41,7 @@ fn access(addr: &str) -> NodeAccess {
         addr: addr.parse().unwrap(),
         username: None,
         password: Some(PASSWORD.to_owned().into()),
+        tls: None,
     }
 }
 

@@ -99,6 +99,7 @@ fn access(server: &RedisServer) -> NodeAccess {
         addr: server.addr().parse().unwrap(),
         username: None,
         password: None,
+        tls: None,
     }
 }
 

@@ -11,6 +11,7 @@ fn access(addr: &str) -> NodeAccess {
         addr: addr.parse().unwrap(),
         username: None,
         password: None,
+        tls: None,
     }
 }
 

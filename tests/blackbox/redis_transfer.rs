@@ -37,6 +37,7 @@ impl Pair {
             addr: server.addr().parse().unwrap(),
             username: None,
             password: None,
+            tls: None,
         };
         let [source, target] = [&self.servers[0], &self.servers[1]];
         Transfer {

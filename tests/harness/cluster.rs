@@ -25,6 +25,8 @@ pub struct Setup {
     pub members: Option<u64>,
     /// Whether every member answers DNS queries, at [`Daemon::dns_address`].
     pub dns: bool,
+    /// Whether every member speaks Sentinel's protocol, at [`Daemon::sentinel_address`].
+    pub sentinel: bool,
     /// Whether members and clients speak TLS, and clients show a token.
     pub is_secure: bool,
     /// Where the members keep their files; `None` for the system's temporary directory.
@@ -109,6 +111,9 @@ impl Cluster {
         if self.setup.dns {
             member = member.with_dns();
         }
+        if self.setup.sentinel {
+            member = member.with_sentinel();
+        }
         if self.setup.is_secure {
             member = member.secure();
         }
@@ -134,6 +139,11 @@ impl Cluster {
     /// The addresses of all members.
     pub fn addresses(&self) -> Vec<String> {
         self.members.iter().map(Daemon::address).collect()
+    }
+
+    /// Where the members speak Sentinel's protocol.
+    pub fn sentinel_addresses(&self) -> Vec<String> {
+        self.members.iter().map(Daemon::sentinel_address).collect()
     }
 
     /// The indexes of the members that run.

@@ -46,6 +46,8 @@ pub struct Daemon {
     is_secure: bool,
     /// The token that its clients show.
     token: Option<String>,
+    /// Where it speaks Sentinel's protocol, if it does.
+    sentinel_port: Option<Port>,
     /// The limit of open files, as `prlimit` takes it; `None` for that of this process.
     open_files: Option<String>,
     process: Option<Process>,
@@ -72,6 +74,7 @@ impl Daemon {
             at: None,
             is_secure: false,
             token: None,
+            sentinel_port: None,
             open_files: None,
             process: None,
         }
@@ -169,6 +172,13 @@ impl Daemon {
         self.argument("--dns-listen").argument(&address)
     }
 
+    /// Speaks Sentinel's protocol at [`Daemon::sentinel_address`].
+    #[must_use]
+    pub fn with_sentinel(mut self) -> Self {
+        self.sentinel_port = Some(Port::reserve());
+        self
+    }
+
     /// Adds a command line argument.
     #[must_use]
     pub fn argument(mut self, argument: &str) -> Self {
@@ -203,6 +213,12 @@ impl Daemon {
     /// Where it answers DNS queries, if that is enabled: at its port, on another address of loopback.
     pub fn dns_address(&self) -> SocketAddr {
         (DNS_HOST, self.port.number()).into()
+    }
+
+    /// Where it speaks Sentinel's protocol.
+    pub fn sentinel_address(&self) -> String {
+        let port = self.sentinel_port.as_ref().expect("a port for Sentinel");
+        format!("{}:{}", self.host, port.number())
     }
 
     /// Its data directory.
@@ -274,6 +290,9 @@ impl Daemon {
         };
         command.env(CACHE_VARIABLE, cache);
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
+        if self.sentinel_port.is_some() {
+            command.env("PORTOLAN_SENTINEL_LISTEN", self.sentinel_address());
+        }
         command.arg("serve");
         command.args(["--listen", &self.address()]);
         if self.tells_id {

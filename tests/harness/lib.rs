@@ -65,7 +65,7 @@ pub use isps::{Isp, Isps, Origin};
 pub use key_watch::{KeyEvent, KeyWatch};
 pub use kvrocks::{Kvrocks, KvrocksNode, KvrocksOptions, KvrocksVersion, hash_slot};
 pub use load::{Load, Measured, Rng};
-pub use managed_cluster::{CLUSTER, ManagedCluster};
+pub use managed_cluster::{CLUSTER, CLUSTERS, ManagedCluster};
 pub use nameserver::{NameServer, ShownRecord};
 pub use network::Network;
 pub use plugin::Plugin;
@@ -75,8 +75,9 @@ pub use powerdns::{PowerDns, PowerDnsOptions, RecordSet, dig, dig_from};
 pub use process::{Process, ahead_of_other_tests, cpu_seconds};
 pub use proxy::{Hold, HoldingProxy};
 pub use redis::{
-    ClusterClient, ClusterLoad, Flavour, KeyHistory, LoadReport, Loss, Losses, RedisOptions,
-    RedisServer, SetError, lacks_kvrocks, redis_cluster_by_hand,
+    ClusterClient, ClusterLoad, ConfigFile, Flavour, KeyHistory, LoadReport, Loss, Losses,
+    NodeAuthority, RedisOptions, RedisSentinel, RedisServer, SetError, lacks_kvrocks,
+    lacks_valkey_with_tls, master_named_by, redis_cluster_by_hand,
 };
 pub use resp::{Resp, RespClient};
 pub use router::{Line, Router};

@@ -1,4 +1,4 @@
-//! A group of members that manages one sharded cluster, and what its API says of that.
+//! A group of members that manages one cluster, and what its API says of that.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -8,6 +8,9 @@ use crate::client::Client;
 use crate::cluster::{Cluster, Setup};
 use crate::redis::{Flavour, RedisServer};
 use crate::wait::eventually;
+
+/// The path of the clusters in the namespace of a [`ManagedCluster`].
+pub const CLUSTERS: &str = "/api/v1/namespaces/ns/clusters";
 
 /// The path of the cluster of a [`ManagedCluster`].
 pub const CLUSTER: &str = "/api/v1/namespaces/ns/clusters/c";
@@ -21,12 +24,11 @@ pub struct ManagedCluster {
 
 impl ManagedCluster {
     /// Starts the members, and makes shards of `per_shard` consecutive servers, of which the first is the master.
-    /// Returns when the servers know one another.
+    /// Servers outside cluster mode become a replica set. Returns when the servers know one another.
     pub async fn create(setup: Setup, nodes: &[RedisServer], per_shard: usize) -> Self {
-        let addrs: Vec<String> = nodes.iter().map(RedisServer::addr).collect();
-        let password = nodes[0].options().password.as_deref();
-        let cluster = Self::create_at(setup, &addrs, password, per_shard).await;
-        if nodes[0].flavour() == Flavour::Kvrocks {
+        let cluster = Self::empty(setup).await;
+        cluster.create_from(&Self::request(nodes, per_shard)).await;
+        if nodes[0].flavour() == Flavour::Kvrocks || !nodes[0].options().cluster {
             for shard in nodes.chunks(per_shard) {
                 for replica in &shard[1..] {
                     replica.caught_up_with(&shard[0]).await;
@@ -45,17 +47,44 @@ impl ManagedCluster {
         password: Option<&str>,
         per_shard: usize,
     ) -> Self {
-        let group = Cluster::start_with(setup).await;
-        let client = group.client(0);
-        let namespace = json!({"namespace": "ns"});
-        client.post("/api/v1/namespaces", &namespace).await;
+        let cluster = Self::empty(setup).await;
         let password = password.unwrap_or_default();
-        let create =
+        let request =
             json!({"name": "c", "nodes": addrs, "replicas": per_shard, "password": password});
-        let reply = client.post("/api/v1/namespaces/ns/clusters", &create).await;
+        cluster.create_from(&request).await;
+        cluster
+    }
+
+    /// Starts the members, and creates only the namespace.
+    pub async fn empty(setup: Setup) -> Self {
+        let group = Cluster::start_with(setup).await;
+        let namespace = json!({"namespace": "ns"});
+        group.client(0).post("/api/v1/namespaces", &namespace).await;
+        Self { group }
+    }
+
+    /// The request that creates the cluster of these servers, with their mode, password and TLS.
+    pub fn request(nodes: &[RedisServer], per_shard: usize) -> Value {
+        let options = nodes[0].options();
+        let addrs: Vec<String> = nodes.iter().map(RedisServer::addr).collect();
+        let password = options.password.as_deref().unwrap_or_default();
+        let mut request = json!({"name": "c", "nodes": addrs, "password": password});
+        if options.cluster {
+            request["replicas"] = json!(per_shard);
+        } else {
+            request["mode"] = json!("replica-set");
+        }
+        if let Some(authority) = &options.tls {
+            request["tls"] = authority.settings();
+        }
+        request
+    }
+
+    /// Creates a cluster. All its nodes must take the topology.
+    pub async fn create_from(&self, request: &Value) {
+        let reply = self.client().post(CLUSTERS, request).await;
         assert_eq!(reply.status, 201, "{}", reply.complaint());
         assert_eq!(reply.json()["pushed"]["failed"], json!([]));
-        Self { group }
     }
 
     /// The nodes of all shards, each with its `status`.

@@ -92,11 +92,11 @@ fn wanted(twin: &Twin, number: u64) -> NewCluster {
         name: format!("c{number}"),
         nodes: NewNodes {
             nodes: nodes.collect(),
-            username: String::new(),
             password: PASSWORD.to_owned().into(),
+            ..NewNodes::default()
         },
         replicas: 2,
-        engine: None,
+        ..NewCluster::default()
     }
 }
 

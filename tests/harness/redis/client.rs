@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 use super::server::authenticated;
+use super::{NodeAuthority, RedisServer, master_named_by};
 use crate::kvrocks::hash_slot;
 use crate::resp::{Resp, RespClient};
 use crate::wait::PATIENCE;
@@ -64,11 +65,24 @@ enum Next {
     Wait(String),
 }
 
+/// How a client finds the masters.
+#[derive(Debug, Clone)]
+enum Discovery {
+    /// `CLUSTER SLOTS` at the seeds.
+    Slots,
+    /// The seeds are a replica set, and it believes any of them that says that it is a master.
+    Role,
+    /// The seeds speak Sentinel's protocol, and know the master by this name.
+    Sentinel(String),
+}
+
 /// Connects to any node of a cluster and finds the others. One command at a time.
 #[derive(Debug)]
 pub struct ClusterClient {
     seeds: Vec<String>,
     password: Option<String>,
+    tls: Option<NodeAuthority>,
+    discovery: Discovery,
     patience: Duration,
     /// First and last slot, and the master that serves them.
     ranges: Vec<(u16, u16, String)>,
@@ -83,10 +97,44 @@ impl ClusterClient {
         Self {
             seeds: seeds.to_vec(),
             password: password.map(str::to_owned),
+            tls: None,
+            discovery: Discovery::Slots,
             patience: PATIENCE,
             ranges: Vec::new(),
             connections: BTreeMap::new(),
             next_source: 0,
+        }
+    }
+
+    /// A client of these servers, with their password and TLS. Outside cluster mode, it writes to any master among them.
+    pub fn of(nodes: &[RedisServer]) -> Self {
+        let options = nodes[0].options();
+        let seeds: Vec<String> = nodes.iter().map(RedisServer::addr).collect();
+        Self {
+            tls: options.tls.clone(),
+            discovery: if options.cluster {
+                Discovery::Slots
+            } else {
+                Discovery::Role
+            },
+            ..Self::new(&seeds, options.password.as_deref())
+        }
+    }
+
+    /// Asks these Sentinels or members for the master `name`, and again only after an error.
+    pub fn through(mut self, sentinels: &[String], name: &str) -> Self {
+        self.seeds = sentinels.to_vec();
+        self.discovery = Discovery::Sentinel(name.to_owned());
+        self
+    }
+
+    /// A client with the same settings, and no connection yet.
+    pub fn another(&self) -> Self {
+        Self {
+            tls: self.tls.clone(),
+            discovery: self.discovery.clone(),
+            patience: self.patience,
+            ..Self::new(&self.seeds, self.password.as_deref())
         }
     }
 
@@ -191,7 +239,13 @@ impl ClusterClient {
                 None => Attempt::Unreachable(format!("nobody is known to serve slot {slot}")),
             };
             let objection = match attempt {
-                Attempt::Broken(reason) => return Err(SetError::Unknown(reason)),
+                Attempt::Broken(reason) => {
+                    // Outside cluster mode, no node redirects a client that comes to the wrong one.
+                    if !matches!(self.discovery, Discovery::Slots) {
+                        self.ranges.clear();
+                    }
+                    return Err(SetError::Unknown(reason));
+                }
                 Attempt::Unreachable(reason) => reason,
                 Attempt::Answered(reply) => match next(reply) {
                     Next::Done(Resp::Error(error)) => return Err(SetError::Refused(error)),
@@ -262,7 +316,7 @@ impl ClusterClient {
     /// Makes sure of a connection. A node that does not accept the password in time is unreachable too.
     async fn connection(&mut self, node: &str) -> Result<(), String> {
         if !self.connections.contains_key(node) {
-            let connect = authenticated(node, self.password.as_deref());
+            let connect = authenticated(node, self.password.as_deref(), self.tls.as_ref());
             let connection = timeout(REPLY_TIMEOUT, connect)
                 .await
                 .map_err(|_| format!("{node} took no connection in {REPLY_TIMEOUT:?}"))??;
@@ -277,8 +331,34 @@ impl ClusterClient {
         range.map(|(_, _, master)| master.clone())
     }
 
-    /// Learns the slots from the first node that shows any, another one each time.
     async fn refresh(&mut self) {
+        if matches!(self.discovery, Discovery::Slots) {
+            return self.refresh_slots().await;
+        }
+        self.ranges.clear();
+        for _ in 0..self.seeds.len() {
+            self.next_source = (self.next_source + 1) % self.seeds.len();
+            let source = self.seeds[self.next_source].clone();
+            if let Some(master) = self.master_according_to(source).await {
+                self.ranges.push((0, u16::MAX, master));
+                return;
+            }
+        }
+    }
+
+    async fn master_according_to(&mut self, source: String) -> Option<String> {
+        if let Discovery::Sentinel(name) = &self.discovery {
+            return master_named_by(&source, name).await.ok();
+        }
+        let info = self
+            .exchange(&source, &[&["INFO", "replication"]])
+            .await
+            .ok()?;
+        info[0].text().contains("role:master").then_some(source)
+    }
+
+    /// Learns the slots from the first node that shows any, another one each time.
+    async fn refresh_slots(&mut self) {
         let mut sources: BTreeSet<String> = self.seeds.iter().cloned().collect();
         sources.extend(self.ranges.iter().map(|(_, _, master)| master.clone()));
         let sources: Vec<String> = sources.into_iter().collect();
@@ -309,7 +389,7 @@ fn next(reply: Resp) -> Next {
     match kind {
         "MOVED" => Next::Moved(node),
         "ASK" => Next::Ask(node),
-        "TRYAGAIN" | "CLUSTERDOWN" | "LOADING" | "MASTERDOWN" | "READONLY" => {
+        "TRYAGAIN" | "CLUSTERDOWN" | "LOADING" | "MASTERDOWN" | "READONLY" | "NOREPLICAS" => {
             Next::Wait(error.to_owned())
         }
         _ => Next::Done(reply),

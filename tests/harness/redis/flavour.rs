@@ -17,6 +17,14 @@ const KVROCKS: &str = concat!(
     "/../target/conda/kvrocks/bin/kvrocks"
 );
 
+/// Where `tests/setup.sh` installs a Valkey that is built with TLS.
+const VALKEY_WITH_TLS: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../target/conda/valkey-server/bin/valkey-server"
+);
+
+const NO_VALKEY_WITH_TLS: &str = "there is no Valkey with TLS: run `tests/setup.sh test` with micromamba, mamba or conda on PATH";
+
 const NO_KVROCKS: &str = "there is no Kvrocks: put `kvrocks` on PATH, name it in KVROCKS, or run \
     `tests/setup.sh test` with micromamba, mamba or conda on PATH";
 
@@ -41,6 +49,13 @@ impl Flavour {
             Self::Kvrocks => installed_kvrocks().expect(NO_KVROCKS),
         }
     }
+
+    pub(super) fn program_with_tls(self) -> PathBuf {
+        match self {
+            Self::Valkey9 => PathBuf::from(VALKEY_WITH_TLS),
+            Self::Redis7 | Self::Kvrocks => self.program(),
+        }
+    }
 }
 
 impl fmt::Display for Flavour {
@@ -56,12 +71,18 @@ impl fmt::Display for Flavour {
 /// Whether a test that needs Kvrocks has to return at once; says so if it does. With `PORTOLAN_TESTS_STRICT`
 /// set, as in the gate, the test fails instead.
 pub fn lacks_kvrocks() -> bool {
-    if installed_kvrocks().is_some() {
-        return false;
-    }
+    installed_kvrocks().is_none() && skips(NO_KVROCKS)
+}
+
+/// The same for a test of TLS on Valkey.
+pub fn lacks_valkey_with_tls() -> bool {
+    !Path::new(VALKEY_WITH_TLS).is_file() && skips(NO_VALKEY_WITH_TLS)
+}
+
+fn skips(reason: &str) -> bool {
     let is_strict = env::var_os("PORTOLAN_TESTS_STRICT").is_some_and(|value| !value.is_empty());
-    assert!(!is_strict, "{NO_KVROCKS}");
-    eprintln!("SKIPPED, since {NO_KVROCKS}");
+    assert!(!is_strict, "{reason}");
+    eprintln!("SKIPPED, since {reason}");
     true
 }
 

@@ -81,13 +81,13 @@ impl RedisServer {
 
     /// Its own copy of a string, on a replica too. An error where it does not serve the key's slot.
     pub async fn value(&self, key: &str) -> Result<Option<String>, String> {
-        get(&mut self.reader().await, key).await
+        get(&mut self.reader().await?, key).await
     }
 
     /// [`Self::value`] of all [`Self::keys`].
     pub async fn contents(&self) -> Result<BTreeMap<String, String>, String> {
         let keys = self.keys().await;
-        let mut reader = self.reader().await;
+        let mut reader = self.reader().await?;
         let mut contents = BTreeMap::new();
         for key in keys {
             if let Some(value) = get(&mut reader, &key).await? {
@@ -98,16 +98,19 @@ impl RedisServer {
     }
 
     /// A connection on which a replica answers reads itself.
-    async fn reader(&self) -> RespClient {
-        let mut client = self.client().await;
-        client.call(&["READONLY"]).await;
+    async fn reader(&self) -> Result<RespClient, String> {
+        let mut client = self.try_client().await?;
         client
+            .try_call(&["READONLY"])
+            .await
+            .map_err(|it| it.to_string())?;
+        Ok(client)
     }
 
     /// The reply to a command that changes nothing. A replica may begin to load a full copy at any time.
     pub(super) async fn once_loaded(&self, command: &[&str]) -> Resp {
         let what = format!("{} has loaded its data", self.addr());
-        eventually(&what, async || match self.call(command).await {
+        eventually(&what, async || match self.try_call(command).await? {
             Resp::Error(error) if error.starts_with("LOADING") => Err(error),
             reply => Ok(reply),
         })
@@ -116,7 +119,8 @@ impl RedisServer {
 }
 
 async fn get(reader: &mut RespClient, key: &str) -> Result<Option<String>, String> {
-    match reader.call(&["GET", key]).await {
+    let reply = reader.try_call(&["GET", key]).await;
+    match reply.map_err(|error| error.to_string())? {
         Resp::Nil => Ok(None),
         Resp::Error(error) => Err(error),
         value => Ok(Some(value.text())),

@@ -66,7 +66,8 @@ impl ClusterLoad {
         writers: usize,
         interval: Duration,
     ) -> Self {
-        Self::spawn(seeds, password, writers, interval, Keys::Overwritten)
+        let client = ClusterClient::new(seeds, password);
+        Self::spawn(&client, writers, interval, Keys::Overwritten)
     }
 
     /// The same, with a new key for each write. No later write covers a lost one, so each lost write is one
@@ -77,16 +78,15 @@ impl ClusterLoad {
         writers: usize,
         interval: Duration,
     ) -> Self {
-        Self::spawn(seeds, password, writers, interval, Keys::Distinct)
+        Self::start_like(&ClusterClient::new(seeds, password), writers, interval)
     }
 
-    fn spawn(
-        seeds: &[String],
-        password: Option<&str>,
-        writers: usize,
-        interval: Duration,
-        keys: Keys,
-    ) -> Self {
+    /// [`Self::start_distinct`] with writers that have the settings of `client`.
+    pub fn start_like(client: &ClusterClient, writers: usize, interval: Duration) -> Self {
+        Self::spawn(client, writers, interval, Keys::Distinct)
+    }
+
+    fn spawn(client: &ClusterClient, writers: usize, interval: Duration, keys: Keys) -> Self {
         let load = LOADS.fetch_add(1, Ordering::Relaxed);
         let shared = Arc::new(Shared {
             stop: AtomicBool::new(false),
@@ -98,7 +98,7 @@ impl ClusterLoad {
         for number in 0..writers {
             let writer = Writer {
                 name: format!("load-{load}-{number}"),
-                client: ClusterClient::new(seeds, password),
+                client: client.another(),
                 shared: shared.clone(),
                 interval,
                 keys,

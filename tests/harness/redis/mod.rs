@@ -2,6 +2,7 @@
 //!
 //! The clients share no code with the daemon, so that the two can disagree.
 
+mod authority;
 mod by_hand;
 mod client;
 mod flavour;
@@ -9,12 +10,15 @@ mod inspect;
 mod load;
 mod options;
 mod report;
+mod sentinel;
 mod server;
 
+pub use authority::NodeAuthority;
 pub use by_hand::redis_cluster_by_hand;
 pub use client::{ClusterClient, SetError};
-pub use flavour::{Flavour, lacks_kvrocks};
+pub use flavour::{Flavour, lacks_kvrocks, lacks_valkey_with_tls};
 pub use load::ClusterLoad;
-pub use options::RedisOptions;
+pub use options::{ConfigFile, RedisOptions};
 pub use report::{KeyHistory, LoadReport, Loss, Losses};
+pub use sentinel::{RedisSentinel, master_named_by};
 pub use server::RedisServer;

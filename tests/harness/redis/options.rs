@@ -6,7 +6,9 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use super::Flavour;
+use super::authority::TLS_FILES;
+use super::server::{BUS_OFFSET, DATA};
+use super::{Flavour, NodeAuthority};
 use crate::network::Network;
 
 /// Acknowledged writes survive `kill -9`: they are in the append-only file, if not yet on the disk.
@@ -29,6 +31,17 @@ const KVROCKS_SETTINGS: &[(&str, &str)] = &[
     ("rocksdb.max_open_files", "256"),
 ];
 
+/// Whether a server has a configuration file, which decides what it remembers of `CONFIG SET` and `REPLICAOF`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConfigFile {
+    /// All settings are arguments, and `CONFIG REWRITE` fails.
+    Absent,
+    /// Each start writes the file anew, as in a container.
+    Regenerated,
+    /// The first start writes the file, and from then on only the server changes it.
+    Kept,
+}
+
 /// How a server is started.
 #[derive(Debug, Clone)]
 pub struct RedisOptions {
@@ -47,6 +60,10 @@ pub struct RedisOptions {
     pub at: Option<(Arc<Network>, u8)>,
     /// Which port; a free one unless given.
     pub port: Option<u16>,
+    /// Where it gets its settings from.
+    pub config_file: ConfigFile,
+    /// The authority of its certificate, if its port speaks TLS.
+    pub tls: Option<NodeAuthority>,
     /// More settings, which override those of the harness.
     pub settings: Vec<(&'static str, String)>,
 }
@@ -62,8 +79,36 @@ impl RedisOptions {
             host: Ipv4Addr::LOCALHOST.into(),
             at: None,
             port: None,
+            config_file: match flavour {
+                Flavour::Kvrocks => ConfigFile::Regenerated,
+                Flavour::Redis7 | Flavour::Valkey9 => ConfigFile::Absent,
+            },
+            tls: None,
             settings: vec![],
         }
+    }
+
+    /// A server outside cluster mode and without a configuration file: each time, it starts as a master.
+    pub fn standalone(flavour: Flavour) -> Self {
+        Self {
+            cluster: false,
+            config_file: ConfigFile::Absent,
+            ..Self::new(flavour)
+        }
+    }
+
+    /// Has a configuration file that keeps what `CONFIG REWRITE` writes.
+    #[must_use]
+    pub fn with_config_file(mut self) -> Self {
+        self.config_file = ConfigFile::Kept;
+        self
+    }
+
+    /// Speaks TLS with clients and other servers. Clients need a certificate, unless `tls-auth-clients` is `no`.
+    #[must_use]
+    pub fn with_tls(mut self, authority: &NodeAuthority) -> Self {
+        self.tls = Some(authority.clone());
+        self
     }
 
     /// Adds a line of the configuration, such as `use-rsid-psync yes`.
@@ -88,19 +133,31 @@ impl RedisOptions {
         self
     }
 
-    /// The command that starts the server. Kvrocks reads its settings from `file`, which this writes.
-    pub(super) fn command(&self, file: &Path, data: &Path, port: u16) -> Command {
-        let settings = self.all_settings(data, port);
-        let mut command = Command::new(self.flavour.program());
-        if self.flavour == Flavour::Kvrocks {
-            let line = |(name, value): &(&str, String)| format!("{name} {value:?}\n");
-            let text: String = settings.iter().map(line).collect();
-            fs::write(file, text).expect("write the configuration");
-            command.arg("-c").arg(file);
-        } else {
+    /// The command that starts the server. This writes its configuration and certificates into `home`.
+    pub(super) fn command(&self, home: &Path, port: u16) -> Command {
+        let settings = self.all_settings(home, port);
+        let mut command = Command::new(match &self.tls {
+            Some(authority) => {
+                authority.certify(self.host, home);
+                self.flavour.program_with_tls()
+            }
+            None => self.flavour.program(),
+        });
+        if self.config_file == ConfigFile::Absent {
             for (name, value) in settings {
                 command.arg(format!("--{name}")).arg(value);
             }
+        } else {
+            let file = home.join("server.conf");
+            if self.config_file == ConfigFile::Regenerated || !file.exists() {
+                let line = |(name, value): &(&str, String)| format!("{name} {value:?}\n");
+                let text: String = settings.iter().map(line).collect();
+                fs::write(&file, text).expect("write the configuration");
+            }
+            if self.flavour == Flavour::Kvrocks {
+                command.arg("-c");
+            }
+            command.arg(file);
         }
         match &self.at {
             Some((network, host)) => network.on(*host, &command),
@@ -109,13 +166,28 @@ impl RedisOptions {
     }
 
     /// Of two settings with one name, the later one counts.
-    fn all_settings(&self, data: &Path, port: u16) -> Vec<(&'static str, String)> {
+    fn all_settings(&self, home: &Path, port: u16) -> Vec<(&'static str, String)> {
         let mut all = vec![];
         let mut set = |name: &'static str, value: &str| all.push((name, value.to_owned()));
         let host = self.host.to_string();
-        set("dir", data.to_str().expect("a UTF-8 path"));
+        set("dir", &home.join(DATA).to_string_lossy());
         set("bind", &host);
-        set("port", &port.to_string());
+        if self.tls.is_some() {
+            set("tls-port", &port.to_string());
+            set("tls-replication", "yes");
+            for (name, file) in TLS_FILES {
+                set(name, &home.join(file).to_string_lossy());
+            }
+            if self.flavour == Flavour::Kvrocks {
+                // Kvrocks cannot close its clear port. It has no cluster bus, so that port is free.
+                set("port", &(port + BUS_OFFSET).to_string());
+            } else {
+                set("port", "0");
+                set("tls-cluster", "yes");
+            }
+        } else {
+            set("port", &port.to_string());
+        }
         set("cluster-enabled", if self.cluster { "yes" } else { "no" });
         if let Some(password) = &self.password {
             set("requirepass", password);

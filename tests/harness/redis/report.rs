@@ -69,7 +69,11 @@ impl LoadReport {
     /// Reads every key from its master. A key must hold its last acknowledged value, or a later one
     /// whose outcome was open.
     pub async fn verify(&self, seeds: &[String], password: Option<&str>) -> Losses {
-        let mut client = ClusterClient::new(seeds, password);
+        self.verify_with(ClusterClient::new(seeds, password)).await
+    }
+
+    /// The same through this client.
+    pub async fn verify_with(&self, mut client: ClusterClient) -> Losses {
         let mut losses = Losses::default();
         for (key, expected) in &self.keys {
             let found = client.get(key).await;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tempfile::TempDir;
 
-use super::{Flavour, RedisOptions};
+use super::{ConfigFile, Flavour, NodeAuthority, RedisOptions};
 use crate::network::Network;
 use crate::ports::Port;
 use crate::process::Process;
@@ -16,13 +16,13 @@ use crate::resp::{Resp, RespClient};
 use crate::wait::eventually;
 
 /// The cluster bus listens this far above the port, as every client and tool expects.
-const BUS_OFFSET: u16 = 10_000;
+pub(super) const BUS_OFFSET: u16 = 10_000;
 
 /// The bus stays below the range from which the kernel picks source ports.
 const HIGHEST_PORT: u16 = 22_000;
 
 /// The data directory, below a server's home.
-const DATA: &str = "data";
+pub(super) const DATA: &str = "data";
 
 /// A real server that speaks the protocol of Redis, of any [`Flavour`]. Dropping it ends it and removes its data.
 #[derive(Debug)]
@@ -82,13 +82,14 @@ impl RedisServer {
 
     /// Waits until it serves: while it loads its data, it answers with errors.
     async fn answering(&mut self) {
-        let (addr, password) = (self.addr(), self.options.password.clone());
+        let addr = self.addr();
+        let RedisOptions { password, tls, .. } = &self.options;
         let process = &mut self.process;
         eventually(&format!("the server at {addr} answers"), async || {
             if let Some(status) = process.ended() {
                 panic!("the server ended with {status}: {}", process.log());
             }
-            let mut client = authenticated(&addr, password.as_deref()).await?;
+            let mut client = authenticated(&addr, password.as_deref(), tls.as_ref()).await?;
             match client.try_call(&["PING"]).await {
                 Ok(reply) if reply.text() == "PONG" => Ok(()),
                 Ok(reply) => Err(reply.text()),
@@ -128,9 +129,32 @@ impl RedisServer {
         &self.options
     }
 
-    /// Changes a setting from its next start on.
+    /// Changes a setting from its next start on, unless it keeps its configuration file.
     pub fn configure(&mut self, name: &'static str, value: &str) {
         self.options.settings.push((name, value.to_owned()));
+    }
+
+    /// Follows `master`, as an operator would have it do, and waits until it has caught up.
+    pub async fn replicate(&self, master: &Self) {
+        let (host, port) = (master.host().to_string(), master.port().to_string());
+        assert_eq!(self.call(&["REPLICAOF", &host, &port]).await, Resp::ok());
+        self.caught_up_with(master).await;
+    }
+
+    /// Gets a certificate of another authority while it runs, trusts only that one, and disconnects its clients.
+    pub async fn change_authority(&mut self, authority: &NodeAuthority) {
+        const TIMEOUT: &str = "tls-session-cache-timeout";
+        // A change of any setting of TLS makes it read its files again.
+        let timeout: u32 = self.config(TIMEOUT).await.parse().expect("a number");
+        let other = (timeout + 1).to_string();
+        let mut client = self.client().await;
+        authority.certify(self.host(), self.home.path());
+        assert_eq!(
+            client.call(&["CONFIG", "SET", TIMEOUT, &other]).await,
+            Resp::ok()
+        );
+        client.call(&["CLIENT", "KILL", "TYPE", "normal"]).await;
+        self.options.tls = Some(authority.clone());
     }
 
     /// Its data directory, with `nodes.conf`.
@@ -156,6 +180,11 @@ impl RedisServer {
         self.is_running
     }
 
+    /// Whether its process has ended, for whatever reason.
+    pub fn has_ended(&mut self) -> bool {
+        self.process.ended().is_some()
+    }
+
     /// Starts it again on its data and port, killing it first if it runs.
     pub async fn restart(&mut self) {
         if self.process.ended().is_none() {
@@ -171,6 +200,19 @@ impl RedisServer {
         self.kill();
         self.home = TempDir::new().expect("create a temporary directory");
         self.options = options;
+        self.restart().await;
+    }
+
+    /// Puts another server in its place, which brings its own data directory.
+    pub async fn give_way_to(&mut self, mut other: Self) {
+        other.kill();
+        self.kill();
+        self.home = other.home;
+        self.options = other.options;
+        // A file that it has kept names its old port.
+        if self.options.config_file == ConfigFile::Kept {
+            self.options.config_file = ConfigFile::Regenerated;
+        }
         self.restart().await;
     }
 
@@ -210,9 +252,20 @@ impl RedisServer {
 
     /// A new connection that has authenticated.
     pub async fn client(&self) -> RespClient {
-        authenticated(&self.addr(), self.options.password.as_deref())
+        self.try_client()
             .await
             .unwrap_or_else(|error| panic!("cannot reach {}: {error}", self.addr()))
+    }
+
+    pub(super) async fn try_client(&self) -> Result<RespClient, String> {
+        let RedisOptions { password, tls, .. } = &self.options;
+        authenticated(&self.addr(), password.as_deref(), tls.as_ref()).await
+    }
+
+    /// [`Self::call`] where the connection may end, as it does when a node of a replica set changes its role.
+    pub async fn try_call(&self, command: &[&str]) -> Result<Resp, String> {
+        let reply = self.try_client().await?.try_call(command).await;
+        reply.map_err(|error| format!("{}: {error}", self.addr()))
     }
 
     /// The reply to a command on a connection of its own.
@@ -239,8 +292,12 @@ impl RedisServer {
 pub(super) async fn authenticated(
     addr: &str,
     password: Option<&str>,
+    tls: Option<&NodeAuthority>,
 ) -> Result<RespClient, String> {
-    let connected = RespClient::connect(addr).await;
+    let connected = match tls {
+        Some(authority) => RespClient::connect_tls(addr, authority.client()).await,
+        None => RespClient::connect(addr).await,
+    };
     let mut client = connected.map_err(|error| format!("no connection to {addr}: {error}"))?;
     if let Some(password) = password {
         let reply = client.try_call(&["AUTH", password]).await;
@@ -272,7 +329,7 @@ fn with_bus(number: u16) -> Option<(Port, Port)> {
 fn launch(options: &RedisOptions, home: &Path, port: &Port) -> Process {
     let data = home.join(DATA);
     fs::create_dir_all(&data).expect("create the data directory");
-    let command = options.command(&home.join("server.conf"), &data, port.number());
+    let command = options.command(home, port.number());
     let name = format!("{} on port {}", options.flavour, port.number());
     Process::start(&name, command, &home.join("log"))
 }

@@ -1,28 +1,40 @@
 //! A RESP2 client, as small as the tests need it.
 
 use std::io;
+use std::sync::Arc;
 
+use rustls::ClientConfig;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
 };
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
 
 use super::Resp;
+use crate::tls::secure;
 
 /// One connection.
 #[derive(Debug)]
 pub struct RespClient {
-    stream: TcpStream,
+    stream: Either<TcpStream, Box<TlsStream<TcpStream>>>,
     unread: Vec<u8>,
 }
 
 impl RespClient {
     /// Connects to `host:port`.
     pub async fn connect(address: &str) -> io::Result<Self> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
         Ok(Self {
-            stream,
+            stream: Either::Left(open(address).await?),
+            unread: Vec::new(),
+        })
+    }
+
+    /// The same over TLS.
+    pub(crate) async fn connect_tls(address: &str, config: Arc<ClientConfig>) -> io::Result<Self> {
+        let stream = secure(open(address).await?, address, config).await;
+        Ok(Self {
+            stream: Either::Right(Box::new(stream.map_err(io::Error::other)?)),
             unread: Vec::new(),
         })
     }
@@ -52,7 +64,8 @@ impl RespClient {
             let items = command.iter().map(|part| Resp::bulk(*part)).collect();
             Resp::Array(items).encode(&mut bytes);
         }
-        self.stream.write_all(&bytes).await
+        self.stream.write_all(&bytes).await?;
+        self.stream.flush().await
     }
 
     /// The next reply.
@@ -67,4 +80,10 @@ impl RespClient {
             }
         }
     }
+}
+
+async fn open(address: &str) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
 }
