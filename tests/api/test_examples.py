@@ -90,6 +90,10 @@ def clusters(api):
     api.send("get_cluster", query={"status": "true"})
     assert api.send("get_node", id="127.0.0.1:7001")["data"]["node"]["figures"]["clients"]
     api.send("set_address_of_node", id=nodes()["127.0.0.1:7003"]["id"])
+    api.send("drain_node", id="127.0.0.1:7003")
+    assert (nodes()["127.0.0.1:7003"]["site"], nodes()["127.0.0.1:7003"]["drained"]) == ("east", True)
+    api.send("resume_node", id="127.0.0.1:7003", body={"timeout_ms": 60001}, status=400)
+    api.soon("resume_node", id="127.0.0.1:7003")
     api.send("delete_shard", shard=1)
     api.soon("create_shard")
     api.soon("migrate_slots")
@@ -106,7 +110,12 @@ def clusters(api):
     api.all("read_events_of_cluster start_automatic_rebalancing get_automatic_rebalancing stop_automatic_rebalancing")
     for port in ("7002", "7003"):
         subprocess.run(["redis-cli", "-p", port, "config", "set", "requirepass", "the-new-password"], check=True)
-    api.all("put_password_of_cluster delete_cluster delete_namespace")
+    api.send("put_password_of_cluster")
+    # These nodes do not speak TLS.
+    api.send("put_tls_settings_of_cluster", status=409)
+    api.send("put_tls_settings_of_cluster", query={"force": "true"})
+    assert api.send("get_cluster")["data"]["cluster"]["tls"]["server_name"] == "cache.example.com"
+    api.all("delete_tls_settings_of_cluster delete_cluster delete_namespace")
 
 
 def plugins(api):

@@ -4,6 +4,7 @@
 mod clusters;
 mod envelope;
 mod events;
+mod maintenance;
 mod members;
 mod migrations;
 mod plans;
@@ -18,6 +19,7 @@ pub(crate) use clusters::{
 };
 pub(crate) use envelope::{Data, data};
 pub(crate) use events::events;
+pub(crate) use maintenance::{drain_node, resume_node};
 pub(crate) use members::{
     change_node, create_node, create_shard, delete_node, delete_shard, failover, node, nodes,
     shard, shards,
@@ -26,7 +28,9 @@ pub(crate) use migrations::{change_migration, migrate, migrations};
 pub(crate) use plans::{
     apply, automatic, delete_automatic, explain, plan, plans, put_automatic, rebalance,
 };
-pub(crate) use settings::{change_shard, put_password, put_settings, settings};
+pub(crate) use settings::{
+    change_shard, delete_tls, put_password, put_settings, put_tls, settings,
+};
 
 use self::envelope::Shared;
 use crate::ApiError;

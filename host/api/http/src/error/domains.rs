@@ -167,9 +167,10 @@ impl From<ShardsError> for ApiError {
             ShardsError::Policy(_) => (StatusCode::BAD_GATEWAY, "policy_failed"),
             ShardsError::Node { error, .. } => match error {
                 NodeError::Password(_) => (StatusCode::BAD_REQUEST, "node_password"),
+                NodeError::Tls(_) => (StatusCode::BAD_REQUEST, "node_tls"),
                 NodeError::WrongServer(_) => (StatusCode::BAD_REQUEST, "wrong_server"),
                 NodeError::Unreachable(_) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
-                NodeError::TooOld(_) => (StatusCode::CONFLICT, "node_too_old"),
+                NodeError::Unsupported(_) => (StatusCode::CONFLICT, "node_too_old"),
                 NodeError::Stranger(_) => (StatusCode::BAD_GATEWAY, "node_replaced"),
                 NodeError::Loading | NodeError::Refused(_) | NodeError::InvalidReply(_) => {
                     (StatusCode::BAD_GATEWAY, "node_error")

@@ -1,7 +1,6 @@
 //! The routes of sharded clusters.
 
 use portolan_access::Scope;
-use portolan_api_types::clusters::FailoverBody;
 use serde_json::json;
 
 use crate::route::{Route, route};
@@ -48,6 +47,10 @@ fn clusters() -> Vec<Route> {
         in_cluster("/password")
             .put(shards::put_password, "Put the password of a cluster")
             .example(json!({"password": "the-new-password"})),
+        in_cluster("/tls")
+            .put(shards::put_tls, "Put the TLS settings of a cluster")
+            .example(json!({"server_name": "cache.example.com"}))
+            .delete(shards::delete_tls, "Delete the TLS settings of a cluster"),
         in_cluster("/events").get(shards::events, "Read the events of a cluster"),
     ]
 }
@@ -65,7 +68,6 @@ fn nodes() -> Vec<Route> {
             .delete(shards::delete_shard, "Delete a shard"),
         in_cluster("/shards/{shard}/failover")
             .post(shards::failover, "Fail over")
-            .also(|it| it.may_take::<FailoverBody>())
             .example(json!({"force": false})),
         in_cluster("/shards/{shard}/nodes")
             .get(shards::nodes, "List nodes")
@@ -75,7 +77,13 @@ fn nodes() -> Vec<Route> {
         in_cluster("/nodes/{id}")
             .get(shards::node, "Get a node")
             .patch(shards::change_node, "Set the address of a node")
-            .example(json!({"addr": "127.0.0.1:7003"})),
+            .example(json!({"addr": "127.0.0.1:7003", "site": "east", "priority": 10})),
+        in_cluster("/nodes/{id}/drain")
+            .post(shards::drain_node, "Drain a node")
+            .example(json!({"force": false})),
+        in_cluster("/nodes/{id}/resume")
+            .post(shards::resume_node, "Resume a node")
+            .example(json!({"timeout_ms": 5_000})),
     ]
 }
 

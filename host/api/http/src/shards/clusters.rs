@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use portolan_api_types::clusters::{
-    ClusterBody, Clusters, NamespaceBody, Namespaces, NodesBody, OneCluster,
+    ClusterBody, Clusters, ImportBody, NamespaceBody, Namespaces, OneCluster,
 };
 use portolan_shards::{NewCluster, NewNodes};
 use schemars::JsonSchema;
@@ -78,9 +78,13 @@ pub(crate) async fn create_cluster(
             nodes: body.nodes,
             username: body.username,
             password: body.password,
+            placement: body.placement,
         },
         replicas: body.replicas.max(body.replica),
         engine: body.engine,
+        mode: body.mode,
+        tls: body.tls,
+        spread: body.spread,
     };
     let pushed = state.shards.create_cluster(&namespace, request).await?;
     Ok(created(Some(pushed)))
@@ -99,7 +103,7 @@ pub(crate) async fn clusters(
 pub(crate) async fn import_cluster(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
-    Body(body): Body<NodesBody>,
+    Body(body): Body<ImportBody>,
 ) -> Result<Made, ApiError> {
     let reached = state
         .shards

@@ -10,10 +10,13 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::json::Json;
+use crate::json::{self, Json};
 use crate::openapi::{Argument, Operation};
 use crate::replies::Created;
 use crate::{ApiError, ApiState};
+
+/// Larger than any body that may be left out.
+const OPTIONAL_LIMIT: usize = 64 << 10;
 
 pub(super) type Shared = State<Arc<ApiState>>;
 
@@ -41,6 +44,27 @@ pub(super) fn as_400(mut error: ApiError) -> ApiError {
 impl<T: JsonSchema> Argument for Body<T> {
     fn describe(operation: &mut Operation<'_>) {
         operation.takes::<T>();
+    }
+}
+
+/// A [`Body`] that may be left out.
+pub(crate) struct OptionalBody<T>(pub(super) T);
+
+impl<S: Sync, T: DeserializeOwned + Default> FromRequest<S> for OptionalBody<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
+        let bytes = json::read(request, OPTIONAL_LIMIT).await?;
+        match bytes.is_empty() {
+            true => Ok(Self(T::default())),
+            false => json::parse(&bytes, "").map(Self).map_err(as_400),
+        }
+    }
+}
+
+impl<T: JsonSchema> Argument for OptionalBody<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.may_take::<T>();
     }
 }
 

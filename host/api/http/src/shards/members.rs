@@ -1,19 +1,18 @@
 //! The shards and nodes of a cluster, and which node of a shard is its master.
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use portolan_api_types::clusters::{
-    AddressBody, AllNodes, AllShards, Envelope, FailoverBody, NewMaster, NodeBody, NodesBody,
+    AllNodes, AllShards, Envelope, FailoverBody, NewMaster, NodeBody, NodeChangeBody, NodesBody,
     OneNode, OneShard,
 };
-use portolan_shards::{FailoverRequest, NewNodes};
+use portolan_shards::{FailoverRequest, NewNodes, Placement};
 
-use super::envelope::{Body, Data, Made, SecretsQuery, Shared, as_400, created, data, done};
+use super::envelope::{
+    Body, Data, Made, OptionalBody, SecretsQuery, Shared, as_400, created, data, done,
+};
 use crate::identity::Client;
 use crate::params::{Names, Params};
 use crate::{ApiError, json};
-
-/// Larger than any request for a failover.
-const FAILOVER_LIMIT: usize = 64 << 10;
 
 /// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/shards`
 pub(crate) async fn create_shard(
@@ -71,10 +70,17 @@ pub(crate) async fn create_node(
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Body(body): Body<NodeBody>,
 ) -> Result<Made, ApiError> {
+    let placement = Placement {
+        site: body.site,
+        priority: body.priority,
+    };
+    let is_placed = placement != Placement::default();
+    let placement = is_placed.then(|| (body.addr.clone(), placement));
     let node = NewNodes {
         nodes: vec![body.addr],
         username: body.username,
         password: body.password,
+        placement: placement.into_iter().collect(),
     };
     let pushed = state
         .shards
@@ -117,15 +123,31 @@ pub(crate) async fn node(
     Ok(data(OneNode { node }))
 }
 
-/// `PATCH /api/v1/namespaces/{namespace}/clusters/{cluster}/nodes/{id}`: changes the node's address.
+/// `PATCH /api/v1/namespaces/{namespace}/clusters/{cluster}/nodes/{id}`: changes the node's site and priority, and
+/// then its address.
 pub(crate) async fn change_node(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, String)>,
-    Body(body): Body<AddressBody>,
+    Body(body): Body<NodeChangeBody>,
 ) -> Result<Data, ApiError> {
-    let pushed = state
-        .shards
-        .readdress_node(&namespace, &cluster, &id, &body.addr)
+    let shards = &state.shards;
+    if body.site.is_some() || body.priority.is_some() {
+        let change = |placement: &mut Placement| {
+            if let Some(site) = &body.site {
+                placement.site.clone_from(site);
+            }
+            placement.priority = body.priority.unwrap_or(placement.priority);
+        };
+        shards.place_node(&namespace, &cluster, &id, change).await?;
+    } else if body.addr.is_none() {
+        let text = "nothing is to change: give `addr`, `site` or `priority`";
+        return Err(as_400(ApiError::invalid(text)));
+    }
+    let Some(addr) = &body.addr else {
+        return Ok(done(None));
+    };
+    let pushed = shards
+        .readdress_node(&namespace, &cluster, &id, addr)
         .await?;
     Ok(done(Some(pushed)))
 }
@@ -136,14 +158,8 @@ pub(crate) async fn failover(
     State(state): Shared,
     client: Client,
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
-    request: Request,
+    OptionalBody(body): OptionalBody<FailoverBody>,
 ) -> Result<Data<NewMaster>, ApiError> {
-    let bytes = json::read(request, FAILOVER_LIMIT).await?;
-    let body = if bytes.is_empty() {
-        FailoverBody::default()
-    } else {
-        json::parse(&bytes, "").map_err(as_400)?
-    };
     let options = body.options.unwrap_or_default();
     client.changed("failover force", false, body.force);
     client.changed("failover force_on_timeout", false, options.force_on_timeout);

@@ -2,11 +2,20 @@
 
 use axum::extract::State;
 use portolan_api_types::clusters::{ChangedShard, PasswordBody, SettingsView, TraitsBody};
-use portolan_shards::ClusterSettings;
+use portolan_shards::{ClusterSettings, TlsSettings};
+use schemars::JsonSchema;
+use serde::Deserialize;
 
 use super::envelope::{Body, Data, Shared, data, done};
 use crate::ApiError;
-use crate::params::Names;
+use crate::params::{Names, Params};
+
+/// `?force=true` stores the change even if a node cannot be reached in the new way.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct TlsQuery {
+    force: bool,
+}
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/settings`
 pub(crate) async fn settings(
@@ -48,6 +57,33 @@ pub(crate) async fn put_password(
     state
         .shards
         .set_password(&namespace, &cluster, username, &body.password)
+        .await?;
+    Ok(done(None))
+}
+
+/// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/tls`
+pub(crate) async fn put_tls(
+    State(state): Shared,
+    Names((namespace, cluster)): Names<(String, String)>,
+    Params(TlsQuery { force }): Params<TlsQuery>,
+    Body(tls): Body<TlsSettings>,
+) -> Result<Data, ApiError> {
+    state
+        .shards
+        .set_tls(&namespace, &cluster, Some(tls), force)
+        .await?;
+    Ok(done(None))
+}
+
+/// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}/tls`: the nodes are addressed in clear.
+pub(crate) async fn delete_tls(
+    State(state): Shared,
+    Names((namespace, cluster)): Names<(String, String)>,
+    Params(TlsQuery { force }): Params<TlsQuery>,
+) -> Result<Data, ApiError> {
+    state
+        .shards
+        .set_tls(&namespace, &cluster, None, force)
         .await?;
     Ok(done(None))
 }

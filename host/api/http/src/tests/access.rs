@@ -181,6 +181,8 @@ POST   …/sync                                                 operator admin
 GET    …/settings                                             reader operator admin
 PUT    …/settings                                             operator admin
 PUT    …/password                                             operator admin
+PUT    …/tls                                                  operator admin
+DELETE …/tls                                                  operator admin
 POST   …/rebalance                                            operator admin
 GET    …/automatic                                            reader operator admin
 PUT    …/automatic                                            operator admin
@@ -191,6 +193,8 @@ POST   …/plans/{id}/apply                                     operator admin
 GET    …/plans/{id}/explain                                   reader operator admin
 GET    …/nodes/{id}                                           reader operator admin
 PATCH  …/nodes/{id}                                           operator admin
+POST   …/nodes/{id}/drain                                     operator admin
+POST   …/nodes/{id}/resume                                    operator admin
 GET    …/shards                                               reader operator admin
 POST   …/shards                                               operator admin
 GET    …/shards/{shard}                                       reader operator admin

@@ -4,12 +4,13 @@ use std::fmt::Display;
 
 use http::Method;
 use portolan_engine::NodeId;
-use portolan_shards::{Automatic, ClusterRef, Name};
+use portolan_shards::{Automatic, ClusterRef, Name, TlsSettings};
 use serde_json::{Map, Value};
 
 use super::answers::*;
 use super::requests::*;
 use crate::Call;
+use crate::resource::segment;
 
 const NAMESPACES: &str = "/api/v1/namespaces";
 
@@ -22,7 +23,7 @@ fn call<A>(method: Method, cluster: &ClusterRef, below: impl Display) -> Call<A>
 
 /// Reads a node with its figures and its events, by its id or its address.
 pub fn node(cluster: &ClusterRef, id_or_address: &str) -> Call<Envelope<OneNode>> {
-    let node = crate::resource::segment(id_or_address);
+    let node = segment(id_or_address);
     call(Method::GET, cluster, format!("/nodes/{node}"))
 }
 
@@ -53,7 +54,7 @@ pub fn create_cluster(namespace: &Name, body: &ClusterBody) -> Call<Envelope> {
 }
 
 /// Takes over a running cluster.
-pub fn import_cluster(cluster: &ClusterRef, body: &NodesBody) -> Call<Envelope> {
+pub fn import_cluster(cluster: &ClusterRef, body: &ImportBody) -> Call<Envelope> {
     call(Method::POST, cluster, "/import").with(body)
 }
 
@@ -77,6 +78,15 @@ pub fn sync(cluster: &ClusterRef, force: bool, adopt: bool) -> Call<Envelope> {
 /// Stores a password that was changed on the nodes.
 pub fn put_password(cluster: &ClusterRef, body: &PasswordBody) -> Call<Envelope> {
     call(Method::PUT, cluster, "/password").with(body)
+}
+
+/// Replaces how the nodes are reached: with this TLS, or in clear. Without `force`, they must accept the new way.
+pub fn set_tls(cluster: &ClusterRef, tls: Option<&TlsSettings>, force: bool) -> Call<Envelope> {
+    let path = format!("/tls?force={force}");
+    match tls {
+        Some(tls) => call(Method::PUT, cluster, path).with(tls),
+        None => call(Method::DELETE, cluster, path),
+    }
 }
 
 /// Settings by their names. A client that changes one must send back those that it does not know.
@@ -154,9 +164,21 @@ pub fn delete_node(cluster: &ClusterRef, shard: usize, id: &NodeId) -> Call<Enve
     call(Method::DELETE, cluster, path)
 }
 
-/// Changes the address of a node.
-pub fn change_node(cluster: &ClusterRef, id: &NodeId, addr: String) -> Call<Envelope> {
-    call(Method::PATCH, cluster, format!("/nodes/{id}")).with(&AddressBody { addr })
+/// Changes the address, the site or the priority of a node.
+pub fn change_node(cluster: &ClusterRef, node: &str, body: &NodeChangeBody) -> Call<Envelope> {
+    call(Method::PATCH, cluster, format!("/nodes/{}", segment(node))).with(body)
+}
+
+/// Takes a node out of service, by its id or its address. A master hands over first.
+pub fn drain_node(cluster: &ClusterRef, node: &str, force: bool) -> Call<Envelope> {
+    let path = format!("/nodes/{}/drain", segment(node));
+    call(Method::POST, cluster, path).with(&DrainNodeBody { force })
+}
+
+/// Puts a drained node back into service. The answer is 503 if it has not caught up in time.
+pub fn resume_node(cluster: &ClusterRef, node: &str, body: &ResumeNodeBody) -> Call<Envelope> {
+    let path = format!("/nodes/{}/resume", segment(node));
+    call(Method::POST, cluster, path).with(body)
 }
 
 /// Queues the migration of slots.

@@ -10,8 +10,8 @@
 use std::collections::BTreeMap;
 use std::ops::Not;
 
-use portolan_engine::{EngineKind, Role};
-use portolan_shards::{NewNodes, Trigger};
+use portolan_engine::{ClusterMode, EngineKind, Role};
+use portolan_shards::{ImportRequest, NewNodes, Placement, SentinelSource, TlsSettings, Trigger};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -44,6 +44,64 @@ pub struct ClusterBody {
     /// If left out, it is detected from the nodes.
     #[serde(default)]
     pub engine: Option<EngineKind>,
+    /// In a replica set, all nodes form one shard, and the first is its master.
+    #[serde(default, skip_serializing_if = "ClusterMode::is_sharded")]
+    #[schemars(!skip_serializing_if)]
+    pub mode: ClusterMode,
+    /// If left out, the nodes are addressed in clear.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub tls: Option<TlsSettings>,
+    /// The site and the priority of nodes, by their addresses.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(!skip_serializing_if)]
+    pub placement: BTreeMap<String, Placement>,
+    /// Whether to spread each shard over sites and hosts. If left out, true if a node has a site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub spread: Option<bool>,
+}
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ImportBody {
+    /// kvctl repeats the cluster's name here. The path says which cluster it is.
+    #[serde(skip_serializing)]
+    #[schemars(!skip_serializing)]
+    pub name: String,
+    /// One or more of its nodes. With `sentinel`, none is needed.
+    pub nodes: Vec<String>,
+    /// If left out, the default user.
+    pub username: String,
+    #[schemars(with = "String")]
+    pub password: Zeroizing<String>,
+    /// If left out, the nodes are addressed in clear.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub tls: Option<TlsSettings>,
+    /// The site and the priority of nodes, by their addresses.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(!skip_serializing_if)]
+    pub placement: BTreeMap<String, Placement>,
+    /// A Sentinel that knows the nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub sentinel: Option<SentinelSource>,
+}
+
+impl From<ImportBody> for ImportRequest {
+    fn from(body: ImportBody) -> Self {
+        Self {
+            nodes: NewNodes {
+                nodes: body.nodes,
+                username: body.username,
+                password: body.password,
+                placement: body.placement,
+            },
+            tls: body.tls,
+            sentinel: body.sentinel,
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -60,6 +118,10 @@ pub struct NodesBody {
     #[serde(default)]
     #[schemars(with = "String")]
     pub password: Zeroizing<String>,
+    /// The site and the priority of nodes, by their addresses.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(!skip_serializing_if)]
+    pub placement: BTreeMap<String, Placement>,
 }
 
 impl From<NodesBody> for NewNodes {
@@ -68,6 +130,7 @@ impl From<NodesBody> for NewNodes {
             nodes: body.nodes,
             username: body.username,
             password: body.password,
+            placement: body.placement,
         }
     }
 }
@@ -84,16 +147,54 @@ pub struct NodeBody {
     #[serde(default)]
     #[schemars(with = "String")]
     pub password: Zeroizing<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub site: Option<String>,
+    /// A lower one is preferred in a failover, and 0 is never promoted. Without one, the server's own counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub priority: Option<u32>,
 }
 
 fn slave() -> Role {
     Role::Slave
 }
 
-#[derive(Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct AddressBody {
-    pub addr: String,
+/// Fields that are left out stay the same; `null` removes the site or the priority.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(rename = "AddressBody")]
+pub struct NodeChangeBody {
+    /// The new address of a node that has moved.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub addr: Option<String>,
+    #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub site: Option<Option<String>>,
+    /// A lower one is preferred in a failover, and 0 is never promoted. Without one, the server's own counts.
+    #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub priority: Option<Option<u32>>,
+}
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct DrainNodeBody {
+    /// Drains a master even if it cannot hand over.
+    pub force: bool,
+}
+
+/// The longest that one request waits for a node to catch up.
+pub const MAX_RESUME_TIMEOUT_MS: u64 = 60_000;
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ResumeNodeBody {
+    /// How long to wait for the node to catch up: at most 60000.
+    pub timeout_ms: u64,
+    /// Resumes it even if it has not caught up.
+    pub force: bool,
 }
 
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
@@ -146,7 +247,9 @@ pub struct TraitsBody {
 }
 
 /// Distinguishes `null` from a missing field.
-fn given<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<String>>, D::Error> {
+fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    field: D,
+) -> Result<Option<Option<T>>, D::Error> {
     Option::deserialize(field).map(Some)
 }
 
