@@ -77,7 +77,9 @@ impl DesiredError {
             Self::Access(AccessError::Conflict(_))
             | Self::Dnssec(DnssecError::Conflict(_) | DnssecError::NotServed(_))
             | Self::LineData(LineDataError::Conflict(_))
-            | Self::Shards(ShardsError::NotFound(_) | ShardsError::Policy(_))
+            | Self::Shards(
+                ShardsError::NotFound(_) | ShardsError::Conflict(_) | ShardsError::Policy(_),
+            )
             | Self::Plugins(
                 PluginsError::Directory
                 | PluginsError::Component(_)

@@ -13,7 +13,7 @@ use url::Url;
 use crate::gateways::GatewaySets;
 use crate::records::{RECORD_SET, WantedRecords, record_fields};
 use crate::section::{Entries, Entry, EntryChange, Rights, Section};
-use crate::sections::{SECTIONS, domain_of};
+use crate::sections::{SECTIONS, TLS_KEY, domain_of};
 use crate::wanted::{Wanted, WantedEntry};
 use crate::wire::{StateChange, StateDiff, StateProblem, UnlistedEntries};
 
@@ -144,7 +144,10 @@ impl Planner<'_> {
                     .push(StateProblem::denied(&path, "", why));
                 continue;
             }
-            let Some(after) = entry else { continue };
+            let Some(mut after) = entry else { continue };
+            if let Some(before) = &before {
+                section.inherit(&mut after.fields, &before.fields);
+            }
             if !info.secrets.is_empty() {
                 digest(&mut self.revisions, &before.as_ref().map(|it| it.revision));
             }
@@ -351,6 +354,14 @@ fn shown(change: &EntryChange) -> StateChange {
 fn is_same_secret(path: &str, given: &SecretString, stored: Option<&SecretString>) -> bool {
     let canonical = |secret: &SecretString| {
         let text = secret.expose_secret();
+        // The same key may be saved with other line ends, or beside its certificate.
+        if let Some(key) = text
+            .split("PRIVATE KEY-----")
+            .nth(1)
+            .filter(|_| path == TLS_KEY)
+        {
+            return SecretString::from(String::from_iter(key.split_whitespace()));
+        }
         let url = Url::parse(text).ok().filter(|_| path == "url");
         SecretString::from(url.as_ref().map_or(text, Url::as_str))
     };

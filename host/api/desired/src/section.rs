@@ -29,7 +29,7 @@ pub(crate) struct SectionInfo {
     pub(crate) noun: &'static str,
     pub(crate) scope: Scope,
     pub(crate) rights: Rights,
-    /// The fields that are secrets, or maps of secrets.
+    /// The fields that are secrets, or maps of secrets. `tls.key` is one within another field.
     pub(crate) secrets: &'static [&'static str],
     /// Whether an entry only has the settings of something that is created and deleted in another way. Then no entry is
     /// the same as an empty one.
@@ -83,17 +83,17 @@ impl SectionInfo {
     pub(crate) fn secrets_in<'a>(&self, fields: &'a mut Fields) -> Vec<(String, &'a mut Value)> {
         let mut places = Vec::new();
         for (key, value) in fields {
+            let is_secret = self.secrets.contains(&key.as_str());
             match value {
-                _ if !self.secrets.contains(&key.as_str()) => {}
-                Value::Null => {}
                 Value::Object(named) => {
-                    places.extend(
-                        named
-                            .iter_mut()
-                            .map(|(name, it)| (format!("{key}.{name}"), it)),
-                    );
+                    let named = named.iter_mut();
+                    let inner = named.map(|(name, it)| (format!("{key}.{name}"), it));
+                    places.extend(inner.filter(|(path, it)| {
+                        is_secret || !it.is_null() && self.secrets.contains(&path.as_str())
+                    }));
                 }
-                value => places.push((key.clone(), value)),
+                value if is_secret && !value.is_null() => places.push((key.clone(), value)),
+                _ => {}
             }
         }
         places
@@ -233,6 +233,9 @@ pub(crate) trait Section: Sync {
 
     /// Checks an entry by itself, and returns its [`Entry::fields`]. `given` becomes its [`Entry::written`].
     fn normalize(&self, name: &str, given: &mut Fields) -> Result<Fields, InvalidField>;
+
+    /// Completes the wanted [`Entry::fields`] with stored ones that stay unless a request has them.
+    fn inherit(&self, _wanted: &mut Fields, _stored: &Fields) {}
 
     /// Another scope that a change needs the right to write, and the field that needs it.
     fn also_needs(&self, _change: &EntryChange) -> Option<(Scope, &'static str)> {

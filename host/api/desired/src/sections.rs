@@ -10,6 +10,7 @@ mod sites;
 mod webhooks;
 mod zones;
 
+pub(crate) use self::clusters::TLS_KEY;
 pub(crate) use self::services::domain_of;
 use crate::section::Section;
 

@@ -128,8 +128,20 @@ fn field(out: &mut String, key: &str, value: &Value, depth: usize) {
                 out.push_str(&format!("{indent}  - {}\n", Flow(item)));
             }
         }
+        (None, Value::String(text)) if is_pem(text) => {
+            out.push_str(" |\n");
+            for line in text.lines() {
+                out.push_str(&format!("{indent}  {line}\n"));
+            }
+        }
         _ => out.push_str(&format!(" {}\n", Flow(value))),
     }
+}
+
+/// Whether a text is in PEM, and is the same after it was written as a literal block.
+fn is_pem(text: &str) -> bool {
+    let is_plain = text.bytes().all(|it| matches!(it, b' '..=b'~' | b'\n'));
+    is_plain && text.starts_with("-----BEGIN ") && text.ends_with("-----\n")
 }
 
 /// A value on one line of YAML.

@@ -1,4 +1,7 @@
-//! The settings of clusters. Their nodes and slots are no part of the desired state.
+//! The settings of clusters. Which nodes and slots they have is no part of the desired state.
+
+mod placement;
+mod tls;
 
 use portolan_access::Scope;
 use portolan_dns::InvalidField;
@@ -7,6 +10,8 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use self::placement::Placements;
+pub(crate) use self::tls::TLS_KEY;
 use crate::error::DesiredError;
 use crate::fields::{Fields, defaults_of, parse_with, without};
 use crate::schema::entry_schema;
@@ -18,6 +23,7 @@ pub(super) struct Clusters;
 static INFO: SectionInfo = SectionInfo {
     scope: Scope::Shards,
     rights: Rights::ByName,
+    secrets: &[TLS_KEY],
     is_settings: true,
     ..SectionInfo::new("clusters", "cluster")
 };
@@ -30,6 +36,9 @@ struct ClusterEntry {
     settings: ClusterSettings,
     /// How it balances itself. Without the field, it does not.
     balancing: Option<Automatic>,
+    /// The site and the priority of nodes, by their addresses; other nodes have none. Without the field, all stay.
+    placement: Option<Placements>,
+    tls: Option<Value>,
 }
 
 fn normal(cluster: &ClusterEntry) -> Fields {
@@ -38,9 +47,10 @@ fn normal(cluster: &ClusterEntry) -> Fields {
         let defaults = defaults_of::<Automatic>(&json!({"policy": it.policy}));
         without(it, &defaults)
     });
+    let placement = cluster.placement.as_ref().map(placement::normal);
     without(
-        &json!({"settings": settings, "balancing": balancing}),
-        &json!({"settings": {}, "balancing": null}),
+        &json!({"settings": settings, "balancing": balancing, "placement": placement, "tls": cluster.tls}),
+        &json!({"settings": {}, "balancing": null, "placement": null, "tls": null}),
     )
 }
 
@@ -60,6 +70,7 @@ impl Section for Clusters {
     fn schema(&self, generator: &mut SchemaGenerator) -> Value {
         let mut schema = entry_schema::<ClusterEntry>(generator, &[]);
         schema["properties"]["balancing"]["x-plugin"] = "policy".into();
+        schema["properties"]["tls"] = tls::schema(generator);
         schema
     }
 
@@ -70,7 +81,19 @@ impl Section for Clusters {
 
     fn normalize(&self, _name: &str, given: &mut Fields) -> Result<Fields, InvalidField> {
         given.retain(|_, value| !value.is_null());
-        Ok(normal(&parse_with(given, &Value::Null)?))
+        let mut cluster: ClusterEntry = parse_with(given, &Value::Null)?;
+        cluster.tls = cluster.tls.as_ref().map(tls::normal).transpose()?;
+        Ok(normal(&cluster))
+    }
+
+    /// These are given when a cluster is created, which files do not do. A file that is silent about TLS must not
+    /// have passwords sent in clear.
+    fn inherit(&self, wanted: &mut Fields, stored: &Fields) {
+        for (field, none) in [("placement", json!({})), ("tls", json!(false))] {
+            let value = wanted.remove(field).or_else(|| stored.get(field).cloned());
+            let value = value.filter(|it| *it != none);
+            wanted.extend(value.map(|it| (field.to_owned(), it)));
+        }
     }
 
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
@@ -80,9 +103,13 @@ impl Section for Clusters {
                 for name in shards.clusters(&namespace).await? {
                     let (settings, _) = shards.settings(&namespace, &name).await?;
                     let balancing = shards.automatic(&namespace, &name).await?;
+                    let view = shards.cluster(&namespace, &name, false).await?;
+                    let tls = shards.tls_settings(&namespace, &name).await?;
                     let cluster = ClusterEntry {
                         settings,
                         balancing,
+                        placement: Some(placement::of(&view)).filter(|it| !it.is_empty()),
+                        tls: tls.map(|it| tls::normal(&json!(it))).transpose()?,
                     };
                     let entry = Entry::stored(&INFO, normal(&cluster), None);
                     entries.insert(format!("{namespace}/{name}"), entry);
@@ -107,6 +134,16 @@ impl Section for Clusters {
             };
             let cluster: ClusterEntry = parse_with(&after.fields, &Value::Null)?;
             let differs = |field: &str| before.fields.get(field) != after.fields.get(field);
+            // First, because the nodes may refuse it. A rehearsal does not ask them.
+            if differs("tls") || !change.secrets.is_empty() {
+                let tls = tls::wanted(before, after, context.is_rehearsal)?;
+                let set = shards.set_tls(namespace, name, tls, context.is_rehearsal);
+                set.await?;
+            }
+            if differs("placement") {
+                let wanted = cluster.placement.unwrap_or_default();
+                placement::write(shards, namespace, name, &wanted).await?;
+            }
             if differs("settings") {
                 let set = shards.set_settings(namespace, name, cluster.settings).await;
                 set.map_err(|error| within("settings.", error))?;

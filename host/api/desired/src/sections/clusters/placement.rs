@@ -1,0 +1,66 @@
+//! The field `placement` of a cluster.
+
+use std::collections::BTreeMap;
+
+use portolan_dns::InvalidField;
+use portolan_shards::{ClusterView, Placement, Shards};
+use serde_json::json;
+
+use crate::error::DesiredError;
+use crate::fields::{Fields, without};
+
+/// By the addresses of nodes.
+pub(super) type Placements = BTreeMap<String, Placement>;
+
+/// Those of all nodes, even if they are empty.
+fn of_all(cluster: &ClusterView) -> Placements {
+    let nodes = cluster.shards.iter().flat_map(|shard| &shard.nodes);
+    let placements = nodes.map(|node| {
+        let (site, priority) = (node.site.clone(), node.priority);
+        (node.addr.to_string(), Placement { site, priority })
+    });
+    placements.collect()
+}
+
+/// Those of the nodes that have a site or a priority.
+pub(super) fn of(cluster: &ClusterView) -> Placements {
+    let mut placements = of_all(cluster);
+    placements.retain(|_, it| *it != Placement::default());
+    placements
+}
+
+pub(super) fn normal(placements: &Placements) -> Fields {
+    let unset = json!({"site": null, "priority": null});
+    let all = placements.iter();
+    all.filter(|(_, it)| **it != Placement::default())
+        .map(|(addr, it)| (addr.clone(), without(it, &unset).into()))
+        .collect()
+}
+
+/// Gives each node of a cluster its wanted placement, or none.
+pub(super) async fn write(
+    shards: &Shards,
+    namespace: &str,
+    name: &str,
+    wanted: &Placements,
+) -> Result<(), DesiredError> {
+    let stored = of_all(&shards.cluster(namespace, name, false).await?);
+    // The path of a field is split at dots, so the address is named in the message.
+    let refusal = |addr: &str, why: &str| InvalidField::new("placement", format!("{addr}: {why}"));
+    if let Some(addr) = wanted.keys().find(|addr| !stored.contains_key(*addr)) {
+        let why = "the cluster has no such node, and `apply` adds none; see `portolan node list`";
+        return Err(refusal(addr, why).into());
+    }
+    for (addr, before) in &stored {
+        let after = wanted.get(addr).cloned().unwrap_or_default();
+        if after == *before {
+            continue;
+        }
+        let change = |placement: &mut Placement| placement.clone_from(&after);
+        if let Err(error) = shards.place_node(namespace, name, addr, change).await {
+            let refused = DesiredError::from(error).into_refusal()?;
+            return Err(refusal(addr, &refused.message).into());
+        }
+    }
+    Ok(())
+}
