@@ -11,25 +11,25 @@ use tokio::process::Command;
 use crate::stage::RealStage;
 
 /// How a command ended.
-pub(super) struct Ran {
-    pub(super) code: Option<i32>,
-    pub(super) stdout: String,
-    pub(super) stderr: String,
+pub(crate) struct Ran {
+    pub(crate) code: Option<i32>,
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
 }
 
 impl Ran {
     /// What it printed; it must have succeeded.
-    pub(super) fn done(self) -> String {
+    pub(crate) fn done(self) -> String {
         assert_eq!(self.code, Some(0), "{}{}", self.stdout, self.stderr);
         self.stdout
     }
 
-    pub(super) fn json(self) -> Value {
+    pub(crate) fn json(self) -> Value {
         serde_json::from_str(&self.done()).unwrap()
     }
 
     /// Its error: one sentence on stderr, and nothing on stdout.
-    pub(super) fn failed(self, code: i32) -> String {
+    pub(crate) fn failed(self, code: i32) -> String {
         assert_eq!(self.code, Some(code), "{}{}", self.stdout, self.stderr);
         assert_eq!(self.stdout, "");
         assert!(self.stderr.starts_with("portolan: "), "{}", self.stderr);
@@ -49,7 +49,7 @@ impl From<Output> for Ran {
 }
 
 /// A group of one.
-pub(super) async fn alone() -> Cluster {
+pub(crate) async fn alone() -> Cluster {
     let setup = Setup {
         members: Some(1),
         ..Setup::default()
@@ -58,7 +58,7 @@ pub(super) async fn alone() -> Cluster {
 }
 
 /// A command of the binary that the members run, which asks one of them.
-pub(super) fn command(group: &Cluster, line: &str) -> Command {
+pub(crate) fn command(group: &Cluster, line: &str) -> Command {
     let running = &group.members[group.running()[0]];
     let binary = format!("/proc/{}/exe", running.running().id());
     let mut command = Command::new(fs::read_link(binary).unwrap());
@@ -77,28 +77,28 @@ pub(super) fn command(group: &Cluster, line: &str) -> Command {
 
 impl RealStage {
     /// A command that asks a member.
-    pub(super) fn command(&self, line: &str) -> Command {
+    pub(crate) fn command(&self, line: &str) -> Command {
         command(&self.group, line)
     }
 
-    pub(super) async fn portolan(&self, line: &str) -> Ran {
+    pub(crate) async fn portolan(&self, line: &str) -> Ran {
         ran(&mut self.command(line)).await
     }
 
     /// `migrate cancel`, `pause` or `resume`.
-    pub(super) async fn change(&self, action: &str, migration: &str) -> Ran {
+    pub(crate) async fn change(&self, action: &str, migration: &str) -> Ran {
         let line = format!("migrate {action} ns/c {migration}");
         self.portolan(&line).await
     }
 }
 
 /// Runs a command to its end.
-pub(super) async fn ran(command: &mut Command) -> Ran {
+pub(crate) async fn ran(command: &mut Command) -> Ran {
     command.output().await.unwrap().into()
 }
 
 /// The same, with this on its stdin.
-pub(super) async fn with_input(mut command: Command, text: &str) -> Ran {
+pub(crate) async fn with_input(mut command: Command, text: &str) -> Ran {
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

@@ -31,7 +31,7 @@ pub enum ClientCommand {
     /// Manage namespaces, which are groups of clusters
     #[command(subcommand)]
     Namespace(NamespaceCommand),
-    /// Manage sharded clusters
+    /// Manage sharded clusters and replica sets
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Manage the shards of a cluster

@@ -19,17 +19,19 @@ mod key;
 mod key_value;
 mod kv;
 mod member;
+mod pem_files;
 mod plugin;
 mod resource;
 mod run;
 mod search;
 mod settings;
+mod signals;
 mod sse;
 mod status;
 mod tls;
 mod webhook;
 
-pub use clusters::PASSWORD_VARIABLE;
+pub use clusters::{PASSWORD_VARIABLE, SENTINEL_PASSWORD_VARIABLE};
 pub use command::{ClientCommand, KeyCommand, PluginCommand};
 pub use plugin::{INDEX_KEY_VARIABLE, INDEX_VARIABLE};
 pub use portolan_api_client::{

@@ -97,7 +97,7 @@ fn troubles_text(troubles: &[Trouble], are_notices: bool) -> String {
     let troubles: Vec<String> = troubles.collect();
     match troubles.join("\n") {
         none if none.is_empty() => "Nothing is in trouble.".to_owned(),
-        notices if are_notices => format!("Nothing is in trouble. To decide:\n{notices}"),
+        notices if are_notices => format!("Nothing is in trouble. Notices:\n{notices}"),
         troubles => format!("In trouble:\n{troubles}"),
     }
 }
@@ -145,7 +145,7 @@ mod tests {
         let held = json!({"kind": "plugin-held", "subject": "alidns", "message": "a plugin waits"});
         let notice = json!({"ok": true, "troubles": [held], "group": group, "workers": []});
         let text = status_text(&from_value(notice).unwrap(), None);
-        let expected = format!("Nothing is in trouble. To decide:\n  a plugin waits\n\n{headline}");
+        let expected = format!("Nothing is in trouble. Notices:\n  a plugin waits\n\n{headline}");
         assert_eq!(text, expected);
     }
 }

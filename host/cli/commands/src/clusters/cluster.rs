@@ -1,21 +1,22 @@
 //! `portolan cluster`.
 
 use clap::Subcommand;
-use portolan_api_types::clusters::{self as api, ClusterBody, PasswordBody};
-use portolan_engine::{EngineKind, NodeAddr};
-use portolan_shards::{ClusterRef, ClusterView, Name, NodeStatus, ShardView};
+use portolan_api_types::clusters::{self as api, PasswordBody};
+use portolan_maintenance::Roll;
+use portolan_shards::{ClusterRef, Name};
 use secrecy::ExposeSecret as _;
 use serde_json::json;
 
 use super::automatic::{AutomaticArgs, BalancingCommand};
+use super::create::CreateCluster;
+use super::import::ImportCluster;
 use super::listing::ClusterFilter;
+use super::node_tls::SetTls;
 use super::output::{done, show};
+use super::overview::overview;
 use super::password::PasswordSource;
 use super::settings::{self, Changes};
-use super::shard::slots;
-use super::slot_map::slot_map;
-use super::words::one_of;
-use crate::table::{count, or_empty, table, word};
+use crate::signals::Signals;
 use crate::{ClientError, Run, Session};
 
 /// What to do with clusters.
@@ -41,35 +42,10 @@ pub enum ClusterCommand {
         #[arg(long, conflicts_with_all = ["secrets", "status"])]
         settings: bool,
     },
-    /// Create a cluster from empty nodes
-    Create {
-        /// The cluster
-        #[arg(value_name = "NS/NAME")]
-        cluster: ClusterRef,
-        /// The nodes, shard by shard, with each shard's master first
-        #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', required = true)]
-        nodes: Vec<NodeAddr>,
-        /// The number of nodes per shard, including the master
-        #[arg(long, value_name = "N", default_value_t = 1)]
-        replicas: usize,
-        /// The kind of server that the nodes run [default: detected]
-        #[arg(long, value_name = "kvrocks|redis|valkey", hide_possible_values = true)]
-        #[arg(value_parser = one_of::<EngineKind>(&["kvrocks", "redis", "valkey"]))]
-        engine: Option<EngineKind>,
-        #[command(flatten)]
-        password: PasswordSource,
-    },
-    /// Take over a running cluster, with the topology that its nodes report
-    Import {
-        /// The cluster
-        #[arg(value_name = "NS/NAME")]
-        cluster: ClusterRef,
-        /// One or more of its nodes
-        #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', required = true)]
-        nodes: Vec<NodeAddr>,
-        #[command(flatten)]
-        password: PasswordSource,
-    },
+    /// Create a sharded cluster or a replica set from empty nodes
+    Create(CreateCluster),
+    /// Take over a running cluster or replica set, with the topology that its nodes report
+    Import(ImportCluster),
     /// Forget a cluster; its nodes keep running unchanged
     Delete {
         /// The cluster
@@ -112,6 +88,10 @@ pub enum ClusterCommand {
         #[command(flatten)]
         password: PasswordSource,
     },
+    /// Replace all of the TLS settings with which the members reach the nodes
+    SetTls(SetTls),
+    /// Restart one node after another with your command, replicas first
+    Roll(Roll),
     /// Show or change whether a cluster balances itself
     #[command(subcommand)]
     Balancing(BalancingCommand),
@@ -150,39 +130,10 @@ impl Run for ClusterCommand {
                 ..
             } => {
                 let (call, width) = (api::cluster(&cluster, secrets, status), session.width());
-                show(session, call, |it| {
-                    cluster_text(&cluster, &it.cluster, width)
-                })
-                .await
+                show(session, call, |it| overview(&cluster, &it.cluster, width)).await
             }
-            Self::Create {
-                cluster,
-                nodes,
-                replicas,
-                engine,
-                password,
-            } => {
-                let nodes = password.for_nodes(&nodes)?;
-                let body = ClusterBody {
-                    name: cluster.cluster.to_string(),
-                    nodes: nodes.nodes,
-                    replicas,
-                    replica: 0,
-                    username: nodes.username,
-                    password: nodes.password,
-                    engine,
-                };
-                let call = api::create_cluster(&cluster.namespace, &body);
-                done(session, call, format!("cluster {cluster} is created")).await
-            }
-            Self::Import {
-                cluster,
-                nodes,
-                password,
-            } => {
-                let call = api::import_cluster(&cluster, &password.for_nodes(&nodes)?);
-                done(session, call, format!("cluster {cluster} is imported")).await
-            }
+            Self::Create(create) => create.run(session).await,
+            Self::Import(import) => import.run(session).await,
             Self::Delete { cluster } => {
                 let call = api::delete_cluster(&cluster);
                 done(session, call, format!("cluster {cluster} is deleted")).await
@@ -204,77 +155,10 @@ impl Run for ClusterCommand {
                 let sentence = format!("cluster {cluster} has another password");
                 done(session, api::put_password(&cluster, &body), sentence).await
             }
+            Self::SetTls(set) => set.run(session).await,
+            Self::Roll(roll) => roll.run(session, Signals::new()?.next()).await,
             Self::Balancing(command) => command.run(session).await,
             Self::Automatic(automatic) => automatic.run(session).await,
         }
     }
-}
-
-/// The cluster in a line, its nodes and its slots in tables, and a map of the slots.
-fn cluster_text(name: &ClusterRef, cluster: &ClusterView, width: Option<u16>) -> String {
-    let (engine, version, shards) = (cluster.engine, cluster.version, &cluster.shards);
-    let nodes = shards.iter().map(|shard| shard.nodes.len()).sum();
-    let shard_count = count(shards.len(), "shard");
-    let node_count = count(nodes, "node");
-    let node_rows = shards.iter().enumerate().flat_map(node_rows);
-    let slot_rows = shards
-        .iter()
-        .enumerate()
-        .map(|(index, shard)| [index.to_string(), slots(shard.slots()), moves(shard)]);
-    [
-        format!("{name}: {engine}, topology version {version}, {shard_count}, {node_count}"),
-        table(
-            [
-                "SHARD",
-                "ROLE",
-                "ADDRESS",
-                "NODE",
-                "PASSWORD",
-                "LINK",
-                "LAG",
-                "LAST CONTACT",
-                "STATUS",
-            ],
-            node_rows,
-            width,
-        ),
-        table(["SHARD", "SLOTS", "MOVES"], slot_rows, width),
-        slot_map(shards, width),
-    ]
-    .join("\n\n")
-}
-
-/// A row for each node. Only a shard's first row shows its index.
-fn node_rows((index, shard): (usize, &ShardView)) -> impl Iterator<Item = [String; 9]> {
-    shard.nodes.iter().enumerate().map(move |(row, node)| {
-        let (status, link) = match &node.status {
-            None => (String::new(), None),
-            Some(NodeStatus::Up(report)) => ("up".into(), report.replication.as_ref()),
-            Some(NodeStatus::Behind(report)) => ("behind".into(), report.replication.as_ref()),
-            Some(NodeStatus::Loading) => ("loading".into(), None),
-            Some(NodeStatus::Refusing { reason }) => (format!("refusing: {reason}"), None),
-            Some(NodeStatus::Down { reason }) => (format!("down: {reason}"), None),
-        };
-        let last_contact_s = link.and_then(|link| link.last_contact_s);
-        [
-            or_empty((row == 0).then_some(index)),
-            word(&node.role),
-            node.addr.to_string(),
-            node.id.to_string(),
-            node.password.to_string(),
-            or_empty(link.map(|link| word(&link.link))),
-            or_empty(link.and_then(|link| link.lag)),
-            or_empty(last_contact_s.map(|seconds| format!("{seconds} s ago"))),
-            status,
-        ]
-    })
-}
-
-fn moves(shard: &ShardView) -> String {
-    let to = or_empty(usize::try_from(shard.target_shard_index).ok());
-    let (leaving, arriving) = (shard.migrating_slot.0, shard.import_slot.0);
-    let leaving = leaving.map(|slots| format!("{slots} to shard {to}"));
-    let arriving = arriving.map(|slots| format!("{slots} arriving"));
-    let moves: Vec<String> = leaving.into_iter().chain(arriving).collect();
-    moves.join(", ")
 }

@@ -1,16 +1,18 @@
 //! `portolan node`.
 
 use clap::Subcommand;
-use portolan_api_types::clusters::{self as api, NodeBody};
+use portolan_api_types::clusters::{self as api, NodeBody, NodeChangeBody};
 use portolan_engine::{NodeAddr, NodeId, Role};
-use portolan_shards::{ClusterRef, NodeView};
+use portolan_maintenance::{DrainNode, ResumeNode};
+use portolan_shards::ClusterRef;
 use serde_json::Value;
 
 use super::listing::{ClusterFilter, each, print_all, with_field};
-use super::output::{done, show};
+use super::output::{done, show_any};
 use super::password::PasswordSource;
+use super::placement::PlacementChanges;
 use super::words::one_of;
-use crate::table::{json_text, table, word};
+use crate::table::{json_text, or_empty, table};
 use crate::{ClientError, Run, Session, resource};
 
 /// What to do with nodes.
@@ -51,9 +53,30 @@ pub enum NodeCommand {
             hide_possible_values = true
         )]
         role: Role,
+        /// The site that it is in
+        #[arg(long)]
+        site: Option<String>,
+        /// A failover prefers a lower one, and never promotes 0 [default: the server's own]
+        #[arg(long, value_name = "N")]
+        priority: Option<u32>,
         #[command(flatten)]
         password: PasswordSource,
     },
+    /// Change the site or the priority of a node
+    Set {
+        /// The cluster
+        #[arg(value_name = "NS/NAME")]
+        cluster: ClusterRef,
+        /// The node
+        #[arg(value_name = "NODE_ID|HOST:PORT")]
+        node: String,
+        #[command(flatten)]
+        changes: PlacementChanges,
+    },
+    /// Take a node out of service for maintenance; a master hands over first
+    Drain(DrainNode),
+    /// Put a drained node back into service, once it has caught up
+    Resume(ResumeNode),
     /// Remove a replica from its shard and from the cluster; Kvrocks keeps its data, Redis and Valkey delete
     /// it
     #[command(alias = "remove")]
@@ -94,6 +117,8 @@ impl Run for NodeCommand {
                 shard,
                 addr,
                 role,
+                site,
+                priority,
                 password,
             } => {
                 let login = password.for_nodes(&[])?;
@@ -102,10 +127,22 @@ impl Run for NodeCommand {
                     role,
                     username: login.username,
                     password: login.password,
+                    site,
+                    priority,
                 };
                 let sentence = format!("node {addr} is in shard {shard} of {cluster}");
                 done(session, api::create_node(&cluster, shard, &body), sentence).await
             }
+            Self::Set {
+                cluster,
+                node,
+                changes,
+            } => {
+                let call = api::change_node(&cluster, &node, &changes.into());
+                done(session, call, format!("node {node} is changed")).await
+            }
+            Self::Drain(drain) => drain.run(session).await,
+            Self::Resume(resume) => resume.run(session).await,
             Self::Delete {
                 cluster,
                 shard,
@@ -119,7 +156,11 @@ impl Run for NodeCommand {
                 node,
                 addr,
             } => {
-                let call = api::change_node(&cluster, &node, addr.to_string());
+                let body = NodeChangeBody {
+                    addr: Some(addr.to_string()),
+                    ..NodeChangeBody::default()
+                };
+                let call = api::change_node(&cluster, node.as_str(), &body);
                 done(session, call, format!("node {node} is at {addr}")).await
             }
         }
@@ -132,10 +173,9 @@ async fn list(
     shard: Option<usize>,
 ) -> Result<(), ClientError> {
     if let (Some(cluster), Some(shard)) = (filter.one(), shard) {
-        let row = |it: &NodeView| [word(&it.role), it.addr.to_string(), it.id.to_string()];
-        return show(session, api::nodes(cluster, shard), |all| {
-            let rows = all.nodes.iter().map(row);
-            table(["ROLE", "ADDRESS", "NODE"], rows, session.width())
+        return show_any(session, api::nodes(cluster, shard), |data| {
+            let nodes = data["nodes"].as_array().cloned().unwrap_or_default();
+            node_table(&[(String::new(), nodes)], session.width())
         })
         .await;
     }
@@ -144,23 +184,29 @@ async fn list(
         *items = nodes(items);
         items.retain(|node| shard.is_none_or(|shard| node["shard"] == shard));
     }
-    print_all::<Value>(session, "nodes", all, |all| {
-        let rows = each(&all).map(|(cluster, _, node)| {
-            let cell = |field: &str| json_text(&node[field]);
-            [
-                cluster.clone(),
-                cell("shard"),
-                cell("role"),
-                cell("addr"),
-                cell("id"),
-            ]
-        });
-        table(
-            ["CLUSTER", "SHARD", "ROLE", "ADDRESS", "NODE"],
-            rows,
-            session.width(),
-        )
+    print_all(session, "nodes", all, |all| {
+        node_table(&all, session.width())
     })
+}
+
+fn node_table(all: &[(String, Vec<Value>)], width: Option<u16>) -> String {
+    let rows = each(all).map(|(cluster, _, node)| {
+        let cell = |field: &str| json_text(&node[field]);
+        [
+            cluster.clone(),
+            cell("shard"),
+            cell("role"),
+            cell("addr"),
+            cell("id"),
+            cell("site"),
+            cell("priority"),
+            or_empty((node["drained"] == true).then_some("yes")),
+        ]
+    });
+    let header = [
+        "CLUSTER", "SHARD", "ROLE", "ADDRESS", "NODE", "SITE", "PRIORITY", "DRAINED",
+    ];
+    table(header, rows, width)
 }
 
 /// The nodes of a cluster, each with the index of its `shard`.

@@ -1,8 +1,9 @@
 //! Reads the nodes' password from places that other users of the machine cannot see.
 
+use std::collections::BTreeMap;
 use std::env;
 use std::io::stdin;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use portolan_api_types::clusters::NodesBody;
@@ -39,6 +40,7 @@ impl PasswordSource {
             nodes: nodes.iter().map(NodeAddr::to_string).collect(),
             username: self.username.clone().unwrap_or_default(),
             password: self.read()?.expose_secret().to_owned().into(),
+            placement: BTreeMap::new(),
         })
     }
 
@@ -56,21 +58,25 @@ impl PasswordSource {
 
     /// The password; empty where there is none.
     fn read(&self) -> Result<SecretString, ClientError> {
-        match &self.password_file {
-            Some(file) => {
-                let what = format!("the password in {}", file.display());
-                secret(&what, SecretText::read(file))
-            }
-            None if self.password_stdin => {
-                secret("the password from stdin", SecretText::read_from(stdin()))
-            }
-            None => {
-                let text = env::var(PASSWORD_VARIABLE).unwrap_or_default();
-                let what = format!("the password in {PASSWORD_VARIABLE}");
-                secret(&what, SecretText::read_from(text.as_bytes()))
-            }
+        match self.password_stdin {
+            true => secret("the password from stdin", SecretText::read_from(stdin())),
+            false => read_password(self.password_file.as_deref(), PASSWORD_VARIABLE),
         }
     }
+}
+
+/// The password in a file, or else in a variable; empty where there is none.
+pub(super) fn read_password(
+    file: Option<&Path>,
+    variable: &str,
+) -> Result<SecretString, ClientError> {
+    if let Some(file) = file {
+        let what = format!("the password in {}", file.display());
+        return secret(&what, SecretText::read(file));
+    }
+    let text = env::var(variable).unwrap_or_default();
+    let what = format!("the password in {variable}");
+    secret(&what, SecretText::read_from(text.as_bytes()))
 }
 
 #[cfg(test)]

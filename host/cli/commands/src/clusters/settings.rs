@@ -15,7 +15,7 @@ use crate::table::{json_text, table};
 use crate::{ClientError, Session};
 
 /// What `--default` takes.
-const NAMES: [&str; 9] = [
+const NAMES: [&str; 13] = [
     "probe_interval_ms",
     "probe_timeout_ms",
     "failover_after",
@@ -25,6 +25,10 @@ const NAMES: [&str; 9] = [
     "move_cool_down_ms",
     "max_fill_percent",
     "excluded_slots",
+    "home_site",
+    "sentinel_name",
+    "min_replicas_to_write",
+    "replica_max_lag",
 ];
 
 /// The settings to change. Those that are not given stay the same.
@@ -67,7 +71,23 @@ pub struct Changes {
     #[arg(long = "exclude-slots", value_name = "RANGES|none", value_parser = excluded)]
     #[serde(skip_serializing_if = "Option::is_none")]
     excluded_slots: Option<SlotSet>,
-    /// Reset a setting, such as probe_interval_ms, to the daemon's option; may be given several times
+    /// The site that a failover prefers, among replicas with the same data
+    #[arg(long, value_name = "SITE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    home_site: Option<String>,
+    /// The name under which Sentinel's clients ask for a replica set
+    #[arg(long, value_name = "NAME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sentinel_name: Option<String>,
+    /// The master of a Redis or Valkey replica set refuses writes while fewer replicas follow it
+    #[arg(long, value_name = "N")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    min_replicas_to_write: Option<u32>,
+    /// How far a replica may lag behind to be named to readers, in writes (Kvrocks) or bytes
+    #[arg(long, value_name = "N|auto|off")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replica_max_lag: Option<MaxLag>,
+    /// Reset a setting, such as probe_interval_ms, to the daemon's option or to none; may be given several times
     #[arg(
         long = "default",
         value_name = "NAME",
@@ -215,7 +235,14 @@ mod tests {
 
     #[test]
     fn every_setting_can_be_returned_to_its_default() {
-        let known = serde_json::to_value(portolan_shards::ClusterSettings::default()).unwrap();
+        // These are left out unless they are set.
+        let known = json!(portolan_shards::ClusterSettings {
+            home_site: Some("a".into()),
+            sentinel_name: Some("a".into()),
+            min_replicas_to_write: Some(1),
+            replica_max_lag: "1".parse().ok(),
+            ..Default::default()
+        });
         let mut known: Vec<&str> = known
             .as_object()
             .unwrap()

@@ -10,6 +10,7 @@ use portolan_shards::{ClusterRef, ShardView};
 use super::listing::{ClusterFilter, each, print_all, with_field};
 use super::output::done;
 use super::password::PasswordSource;
+use super::placement::PlacementFlags;
 use crate::table::{or_empty, table};
 use crate::{ClientError, Run, Session, key_value, resource};
 
@@ -34,6 +35,8 @@ pub enum ShardCommand {
         /// Its nodes, the master first
         #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', required = true)]
         nodes: Vec<NodeAddr>,
+        #[command(flatten)]
+        placement: PlacementFlags,
         #[command(flatten)]
         password: PasswordSource,
     },
@@ -123,9 +126,12 @@ impl Run for ShardCommand {
             Self::Create {
                 cluster,
                 nodes,
+                placement,
                 password,
             } => {
-                let call = api::create_shard(&cluster, &password.for_nodes(&nodes)?);
+                let mut body = password.for_nodes(&nodes)?;
+                body.placement = placement.by_address()?;
+                let call = api::create_shard(&cluster, &body);
                 done(session, call, format!("cluster {cluster} has a new shard")).await
             }
             Self::Delete { cluster, index } => {

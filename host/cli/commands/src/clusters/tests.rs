@@ -85,4 +85,19 @@ fn a_request_has_no_field_that_the_first_release_refuses_unless_it_is_set() {
     let failover = api::failover(&cluster, 0, &FailoverBody::default());
     let body = json!({"preferred_node_id": "", "force": false});
     assert_eq!(failover.body, Some(body));
+
+    fn is_sent_as<T: DeserializeOwned + serde::Serialize>(body: Value) {
+        assert_eq!(json!(from_value::<T>(body.clone()).unwrap()), body);
+    }
+    let nodes = json!({"nodes": ["h:1"], "username": "", "password": ""});
+    is_sent_as::<api::NodesBody>(nodes.clone());
+    is_sent_as::<api::ImportBody>(nodes);
+    is_sent_as::<api::ClusterBody>(json!({
+        "name": "b", "nodes": [], "replicas": 1, "username": "", "password": "", "engine": null
+    }));
+    is_sent_as::<api::NodeBody>(
+        json!({"addr": "h:1", "role": "slave", "username": "", "password": ""}),
+    );
+    is_sent_as::<api::NodeChangeBody>(json!({"addr": "h:1"}));
+    is_sent_as::<api::NodeChangeBody>(json!({"site": null, "priority": 0}));
 }

@@ -4,14 +4,13 @@ use std::path::Path;
 
 use clap::Args;
 use portolan_sandbox::{BindingLimits, ProxyUrl};
-use portolan_text::Kind;
-use portolan_tls::{read_certificates, write_certificates};
 use secrecy::ExposeSecret as _;
 use serde_json::{Map, Value, json};
 
 use super::secrets::from_file;
+use crate::pem_files::{certificates, private_key};
 use crate::resource::{Fields, given};
-use crate::{ClientError, input, key_value};
+use crate::{ClientError, key_value};
 
 /// The proxy, the certificates and the limits of an account. Those that are not given stay the same.
 #[derive(Debug, Default, Args)]
@@ -96,25 +95,6 @@ type Reader = fn(&Path) -> Result<String, ClientError>;
 
 fn secret(file: &Path) -> Result<String, ClientError> {
     Ok(from_file(file)?.expose_secret().to_owned())
-}
-
-/// Only the certificates of a file: a key beside them must not get into a field that is shown.
-fn certificates(file: &Path) -> Result<String, ClientError> {
-    let found = read_certificates(input::text(file, Kind::Key)?.as_bytes());
-    let found =
-        found.map_err(|error| ClientError::Usage(format!("{}: {error}", file.display())))?;
-    Ok(write_certificates(&found))
-}
-
-fn private_key(file: &Path) -> Result<String, ClientError> {
-    let text = input::text(file, Kind::Key)?;
-    match text.contains("PRIVATE KEY-----") {
-        true => Ok(text),
-        false => Err(ClientError::Usage(format!(
-            "{} has no private key in PEM; name its file with --client-key-file",
-            file.display()
-        ))),
-    }
 }
 
 fn limit(text: &str) -> Result<(String, Option<u64>), String> {

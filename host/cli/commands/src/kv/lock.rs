@@ -5,7 +5,6 @@
 //! a fencing token.
 
 mod claim;
-mod signals;
 mod supervisor;
 
 use std::pin::pin;
@@ -19,10 +18,10 @@ use portolan_kv::LeaseId;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use self::claim::Claim;
-use self::signals::{Signals, is_from_keyboard};
 pub(crate) use self::supervisor::Supervisor;
 use self::supervisor::{LOST, code_of, has_own_groups};
 use super::requests::{grant, seconds};
+use crate::signals::{Signals, is_from_keyboard};
 use crate::{ClientError, Run, Session};
 
 /// The pause after a request has failed.

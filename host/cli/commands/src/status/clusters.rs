@@ -3,7 +3,7 @@
 use portolan_shards::{ClusterView, NodeStatus, NodeView};
 
 use super::section::section;
-use crate::table::{count, table};
+use crate::table::{count, or_empty, table, word};
 
 /// All clusters by name, if there are any.
 pub(super) fn text<'a>(
@@ -12,20 +12,26 @@ pub(super) fn text<'a>(
 ) -> String {
     let rows = clusters.map(|(name, cluster)| {
         let nodes = cluster.shards.iter().flat_map(|shard| &shard.nodes);
-        let down = nodes.clone().filter(|node| !is_up(node)).count();
+        let down = nodes.clone().filter(|it| !is_up(it) && !it.drained).count();
+        let drained = nodes.clone().filter(|node| node.drained).count();
         [
             name.clone(),
             cluster.engine.to_string(),
+            or_empty((!cluster.mode.is_sharded()).then(|| word(&cluster.mode))),
+            or_empty(cluster.tls.as_ref().map(|_| "yes")),
             cluster.shards.len().to_string(),
             nodes.count().to_string(),
             down.to_string(),
+            or_empty((drained > 0).then_some(drained)),
         ]
     });
     let rows: Vec<_> = rows.collect();
     if rows.is_empty() {
         return String::new();
     }
-    let header = ["CLUSTER", "ENGINE", "SHARDS", "NODES", "DOWN"];
+    let header = [
+        "CLUSTER", "ENGINE", "MODE", "TLS", "SHARDS", "NODES", "DOWN", "DRAINED",
+    ];
     let headline = format!("Clusters: {}", count(rows.len(), "cluster"));
     section(headline, &table(header, rows, width))
 }

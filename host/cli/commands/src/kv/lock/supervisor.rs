@@ -21,8 +21,8 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix;
 use tokio::time::{Instant, timeout};
 
-use super::signals::{Signals, handle, is_from_keyboard};
 use crate::ClientError;
+use crate::signals::{Signals, handle, is_from_keyboard};
 
 /// This very program, even if an upgrade has replaced its file.
 const THIS_PROGRAM: &str = "/proc/self/exe";

@@ -5,10 +5,10 @@ use tokio::signal::unix::{self, SignalKind};
 
 use crate::ClientError;
 
-pub(super) struct Signals([unix::Signal; 4]);
+pub(crate) struct Signals([unix::Signal; 4]);
 
 impl Signals {
-    pub(super) fn new() -> Result<Self, ClientError> {
+    pub(crate) fn new() -> Result<Self, ClientError> {
         Ok(Self([
             handle(Signal::SIGINT)?,
             handle(Signal::SIGQUIT)?,
@@ -17,7 +17,7 @@ impl Signals {
         ]))
     }
 
-    pub(super) async fn next(&mut self) -> Signal {
+    pub(crate) async fn next(&mut self) -> Signal {
         let [interrupt, quit, terminate, hangup] = &mut self.0;
         tokio::select! {
             _ = interrupt.recv() => Signal::SIGINT,
@@ -29,12 +29,12 @@ impl Signals {
 }
 
 /// Has this process receive a signal instead of its default action.
-pub(super) fn handle(signal: Signal) -> Result<unix::Signal, ClientError> {
+pub(crate) fn handle(signal: Signal) -> Result<unix::Signal, ClientError> {
     unix::signal(SignalKind::from_raw(signal as i32))
         .map_err(|error| ClientError::Failed(format!("cannot handle {signal}: {error}")))
 }
 
 /// Whether a terminal sends this signal to all processes of its foreground group itself.
-pub(super) fn is_from_keyboard(signal: Signal) -> bool {
+pub(crate) fn is_from_keyboard(signal: Signal) -> bool {
     matches!(signal, Signal::SIGINT | Signal::SIGQUIT)
 }

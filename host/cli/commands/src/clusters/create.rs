@@ -1,0 +1,69 @@
+//! `portolan cluster create`.
+
+use clap::Args;
+use portolan_api_types::clusters::{self as api, ClusterBody};
+use portolan_engine::{ClusterMode, EngineKind, NodeAddr};
+use portolan_shards::ClusterRef;
+
+use super::node_tls::NodeTlsFlags;
+use super::output::done;
+use super::password::PasswordSource;
+use super::placement::PlacementFlags;
+use super::words::one_of;
+use crate::{ClientError, Run, Session};
+
+/// A new cluster, and its empty nodes.
+#[derive(Debug, Args)]
+pub struct CreateCluster {
+    /// The cluster
+    #[arg(value_name = "NS/NAME")]
+    cluster: ClusterRef,
+    /// The nodes, shard by shard, with each shard's master first
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', required = true)]
+    nodes: Vec<NodeAddr>,
+    /// The number of nodes per shard, including the master
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    replicas: usize,
+    /// The kind of server that the nodes run [default: detected]
+    #[arg(long, value_name = "kvrocks|redis|valkey", hide_possible_values = true)]
+    #[arg(value_parser = one_of::<EngineKind>(&["kvrocks", "redis", "valkey"]))]
+    engine: Option<EngineKind>,
+    /// The nodes are not in cluster mode: the first is the master, and all others are its replicas
+    #[arg(long, conflicts_with_all = ["replicas", "spread"])]
+    replica_set: bool,
+    /// Spread each shard over sites and hosts, whatever the order of the nodes [default: if a node has a site]
+    #[arg(long, value_name = "true|false", hide_possible_values = true)]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    spread: Option<bool>,
+    #[command(flatten)]
+    placement: PlacementFlags,
+    #[command(flatten)]
+    password: PasswordSource,
+    #[command(flatten)]
+    tls: NodeTlsFlags,
+}
+
+impl Run for CreateCluster {
+    async fn run(self, session: &Session) -> Result<(), ClientError> {
+        let (cluster, nodes) = (self.cluster, self.password.for_nodes(&self.nodes)?);
+        let (mode, replicas) = match self.replica_set {
+            true => (ClusterMode::ReplicaSet, self.nodes.len()),
+            false => (ClusterMode::Sharded, self.replicas),
+        };
+        let body = ClusterBody {
+            name: cluster.cluster.to_string(),
+            nodes: nodes.nodes,
+            replicas,
+            replica: 0,
+            username: nodes.username,
+            password: nodes.password,
+            engine: self.engine,
+            mode,
+            tls: self.tls.read()?,
+            placement: self.placement.by_address()?,
+            spread: self.spread,
+        };
+        let call = api::create_cluster(&cluster.namespace, &body);
+        done(session, call, format!("cluster {cluster} is created")).await
+    }
+}
