@@ -3,8 +3,6 @@
 //!
 //! Each story is judged by what a client reads back, and then by what the operator is told.
 
-mod scene;
-
 mod candidates;
 mod died_together;
 mod handover;

@@ -12,11 +12,13 @@
 
 mod dns;
 mod routed;
+mod scene;
 mod shape;
 mod stage;
 
 mod access;
 mod backup;
+mod cluster_tls;
 mod command_line;
 mod daemon_lifecycle;
 mod dashboard;
@@ -48,11 +50,13 @@ mod kv_errors;
 mod kvrocks;
 mod lost_files;
 mod machine_faults;
+mod maintenance;
 mod member_identity;
 mod members_operated;
 mod membership;
 mod notifiers;
 mod operator;
+mod placement;
 mod plugin_authors;
 mod plugin_compiler;
 mod plugin_group;
@@ -69,6 +73,7 @@ mod redis_identity;
 mod redis_import;
 mod redis_links;
 mod redis_transfer;
+mod replica_sets;
 mod replication_faults;
 mod search;
 mod secrets;

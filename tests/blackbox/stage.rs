@@ -79,8 +79,16 @@ impl RealStage {
 
     /// A group with this setup, and a cluster of these servers.
     pub(crate) async fn of(setup: Setup, nodes: Vec<RedisServer>, per_shard: usize) -> Self {
+        Self::around(
+            ManagedCluster::create(setup, &nodes, per_shard).await,
+            nodes,
+        )
+    }
+
+    /// These members and servers, whether or not there is a cluster yet.
+    pub(crate) fn around(cluster: ManagedCluster, nodes: Vec<RedisServer>) -> Self {
         Self {
-            cluster: ManagedCluster::create(setup, &nodes, per_shard).await,
+            cluster,
             net: (),
             nodes,
         }

@@ -2,7 +2,7 @@
 
 use portolan_tests::{Flavour, RedisOptions, RedisServer, needs_kvrocks};
 
-use super::scene::{Scene, brisk};
+use crate::scene::{Scene, brisk};
 
 /// The first replica has the setting; of two equal ones it would be chosen.
 async fn is_passed_over(flavour: Flavour, setting: &'static str, value: &str) {

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use portolan_tests::{Flavour, RedisOptions, RedisServer, eventually, hash_slot, needs_kvrocks};
 
-use super::scene::Scene;
+use crate::scene::Scene;
 use crate::stage::{alone, kvrocks};
 
 const SHARDS: usize = 10;

@@ -9,7 +9,7 @@ use portolan_tests::{
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use super::scene::{Scene, brisk};
+use crate::scene::{Scene, brisk};
 use crate::stage::{CLUSTER, alone, kvrocks};
 
 /// Between two writes of a writer.

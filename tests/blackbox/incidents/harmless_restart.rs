@@ -3,7 +3,7 @@
 use portolan_tests::{Flavour, RedisOptions, eventually, needs_kvrocks};
 use serde_json::json;
 
-use super::scene::Scene;
+use crate::scene::Scene;
 use crate::stage::kvrocks;
 
 const PASSWORD: &str = "secret";

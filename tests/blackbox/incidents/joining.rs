@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 use portolan_tests::{Flavour, RedisOptions, RedisServer, needs_kvrocks};
 use serde_json::{Value, json};
 
-use super::scene::Scene;
+use crate::scene::Scene;
 use crate::stage::{CLUSTER, kvrocks};
 
 /// Sends a request about the cluster, which must succeed.

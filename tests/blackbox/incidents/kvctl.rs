@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portolan_tests::{Cluster, Network, RedisServer, eventually, needs_kvrocks};
 use serde_json::{Value, json};
 
-use super::scene::{Scene, assert_counts, brisk};
+use crate::scene::{Scene, assert_counts, brisk};
 use crate::stage::{CLUSTER, key_in, kvrocks, put, takes_write};
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use portolan_tests::{
 };
 use serde_json::json;
 
-use super::scene::{Scene, assert_counts, portolan, throughout};
+use crate::scene::{Scene, assert_counts, portolan, throughout};
 use crate::stage::{alone, config_set, kvrocks};
 
 const KEYS: usize = 1_000;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use portolan_tests::{RedisOptions, RedisServer, eventually, hash_slot, needs_kvrocks};
 use serde_json::json;
 
-use super::scene::Scene;
+use crate::scene::Scene;
 use crate::stage::{config_set, kvrocks};
 
 /// Half of the slots of the first of two shards.

@@ -6,7 +6,7 @@ use portolan_tests::{Flavour, RedisOptions, needs_kvrocks};
 use serde_json::json;
 
 use super::migration_source::{SLOTS, finish_sending, is_sending, slow_to_migrate};
-use super::scene::{Scene, throughout};
+use crate::scene::{Scene, throughout};
 use crate::stage::{CLUSTER, kvrocks};
 
 const TARGET: usize = 2;

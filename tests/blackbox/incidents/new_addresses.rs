@@ -9,7 +9,7 @@ use portolan_tests::{Flavour, RedisOptions, RedisServer, binary};
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::scene::{Scene, brisk};
+use crate::scene::{Scene, brisk};
 use crate::stage::CLUSTER;
 
 const NODES: usize = 6;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::sys::signal::{SigSet, Signal};
 use portolan_tests::{Disk, Flavour, RedisOptions, RedisServer, eventually, needs_kvrocks};
 
-use super::scene::{Scene, brisk};
+use crate::scene::{Scene, brisk};
 use crate::stage::{config_set, kvrocks};
 
 /// RocksDB resumes writes by itself only with much free space.

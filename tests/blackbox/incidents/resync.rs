@@ -7,7 +7,7 @@ use std::time::Duration;
 use portolan_tests::{eventually, needs_kvrocks};
 use serde_json::json;
 
-use super::scene::{Scene, assert_counts};
+use crate::scene::{Scene, assert_counts};
 use crate::stage::kvrocks;
 
 const OLD: usize = 0;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use portolan_tests::{Network, Setup, needs_kvrocks};
 
-use super::scene::{Scene, brisk, throughout};
+use crate::scene::{Scene, brisk, throughout};
 use crate::stage::kvrocks;
 
 /// Keeps the server busy for six seconds, and then writes.

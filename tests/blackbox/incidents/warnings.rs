@@ -3,7 +3,7 @@
 use portolan_tests::{Cluster, Flavour, RedisOptions, RedisServer, eventually, needs_kvrocks};
 use serde_json::{Value, json};
 
-use super::scene::{brisk, portolan};
+use crate::scene::{brisk, portolan};
 use crate::stage::{CLUSTER, kvrocks};
 
 /// A cluster is created, deleted and imported. `settings` are those that each step must name.

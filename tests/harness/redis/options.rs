@@ -181,6 +181,8 @@ impl RedisOptions {
             if self.flavour == Flavour::Kvrocks {
                 // Kvrocks cannot close its clear port. It has no cluster bus, so that port is free.
                 set("port", &(port + BUS_OFFSET).to_string());
+                // Over TLS 1.3, a replica of Kvrocks 2.14 may hang as it connects to its master.
+                set("tls-protocols", "TLSv1.2");
             } else {
                 set("port", "0");
                 set("tls-cluster", "yes");

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_tests::{
-    Cluster, ClusterClient, ClusterLoad, Network, Process, RedisOptions, RedisServer, Reply, Setup,
-    binary, eventually,
+    Cluster, ClusterClient, ClusterLoad, ManagedCluster, Network, Process, RedisOptions,
+    RedisServer, Reply, Setup, binary, eventually,
 };
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -19,15 +19,24 @@ use crate::stage::{CLUSTER, RealStage, alone, kvrocks};
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// One member that probes four times a second, for stories in which the interval plays no part.
-pub(super) fn brisk() -> Setup {
+pub(crate) fn brisk() -> Setup {
     Setup {
         config: "[shards]\nprobe_interval_ms = 250\n".to_owned(),
         ..alone()
     }
 }
 
+/// So many [`brisk`] members that speak Sentinel's protocol, which the clients of a replica set need.
+pub(crate) fn as_sentinels(members: u64) -> Setup {
+    Setup {
+        members: Some(members),
+        sentinel: true,
+        ..brisk()
+    }
+}
+
 /// Stories name nodes by their place in `nodes`: shard by shard, the first master before its replicas.
-pub(super) struct Scene {
+pub(crate) struct Scene {
     stage: RealStage,
     acknowledged: BTreeMap<String, String>,
 }
@@ -48,19 +57,19 @@ impl DerefMut for Scene {
 
 impl Scene {
     /// A [`brisk`] member with shards of this many nodes each.
-    pub(super) async fn new(options: &RedisOptions, shards: usize, per_shard: usize) -> Self {
+    pub(crate) async fn new(options: &RedisOptions, shards: usize, per_shard: usize) -> Self {
         let nodes = RedisServer::start_many(shards * per_shard, options).await;
         Self::of(brisk(), nodes, per_shard).await
     }
 
     /// One shard of Kvrocks: its master on host 1 of a network, its replica on host 2.
-    pub(super) async fn apart(setup: Setup, network: &Arc<Network>) -> Self {
+    pub(crate) async fn apart(setup: Setup, network: &Arc<Network>) -> Self {
         let nodes = RedisServer::start_on(network, 1..3, &kvrocks()).await;
         Self::of(setup, nodes, 2).await
     }
 
     /// A cluster of these servers, in which each replica can take over.
-    pub(super) async fn of(setup: Setup, nodes: Vec<RedisServer>, per_shard: usize) -> Self {
+    pub(crate) async fn of(setup: Setup, nodes: Vec<RedisServer>, per_shard: usize) -> Self {
         let stage = RealStage::of(setup, nodes, per_shard).await;
         stage.all_up().await;
         Self {
@@ -69,13 +78,30 @@ impl Scene {
         }
     }
 
+    /// One member, and a replica set of so many nodes.
+    pub(crate) async fn replica_set(options: &RedisOptions, count: usize) -> Self {
+        let nodes = RedisServer::start_many(count, options).await;
+        Self::of(as_sentinels(1), nodes, count).await
+    }
+
+    /// Members and servers. The story creates or imports the cluster.
+    pub(crate) async fn unmanaged(setup: Setup, nodes: Vec<RedisServer>) -> Self {
+        Self {
+            stage: RealStage::around(ManagedCluster::empty(setup).await, nodes),
+            acknowledged: BTreeMap::new(),
+        }
+    }
+
     fn cluster_client(&self) -> ClusterClient {
-        let password = self.nodes[0].options().password.as_deref();
-        ClusterClient::new(&self.seeds(), password)
+        let client = ClusterClient::of(&self.nodes);
+        match self.nodes[0].options().cluster {
+            true => client,
+            false => client.through(&self.group.sentinel_addresses(), "c"),
+        }
     }
 
     /// Writes so many new keys.
-    pub(super) async fn write(&mut self, count: usize) {
+    pub(crate) async fn write(&mut self, count: usize) {
         let first = self.acknowledged.len();
         let pairs = (first..first + count).map(|n| (format!("key:{n}"), format!("value {n}")));
         let pairs: Vec<_> = pairs.collect();
@@ -85,7 +111,7 @@ impl Scene {
     }
 
     /// Sends a write to one node, and notes it if the node acknowledges it.
-    pub(super) async fn offer(
+    pub(crate) async fn offer(
         &mut self,
         node: usize,
         key: &str,
@@ -100,7 +126,7 @@ impl Scene {
     }
 
     /// How many acknowledged writes a client cannot read back.
-    pub(super) async fn missing(&self) -> usize {
+    pub(crate) async fn missing(&self) -> usize {
         let mut client = self.cluster_client();
         let mut missing = 0;
         for (key, value) in &self.acknowledged {
@@ -111,7 +137,7 @@ impl Scene {
     }
 
     /// Every acknowledged write is there, and nothing says otherwise.
-    pub(super) async fn has_lost_nothing(&self) {
+    pub(crate) async fn has_lost_nothing(&self) {
         let (missing, all) = (self.missing().await, self.acknowledged.len());
         let story = self.story().await;
         assert_eq!(missing, 0, "of {all} writes are missing\n{story}");
@@ -120,17 +146,17 @@ impl Scene {
     }
 
     /// Four writers of new keys, each with this time between its writes.
-    pub(super) async fn load(&self, interval: Duration) -> ClusterLoad {
-        let load = ClusterLoad::start_distinct(&self.seeds(), None, 4, interval);
+    pub(crate) async fn load(&self, interval: Duration) -> ClusterLoad {
+        let load = ClusterLoad::start_like(&self.cluster_client(), 4, interval);
         load.goes_on_for(100).await;
         load
     }
 
     /// The writers are served, and have lost nothing.
-    pub(super) async fn has_served(&self, load: ClusterLoad) {
+    pub(crate) async fn has_served(&self, load: ClusterLoad) {
         load.goes_on_for(100).await;
         let report = load.stop().await;
-        let losses = report.verify(&self.seeds(), None).await;
+        let losses = report.verify_with(self.cluster_client()).await;
         assert!(
             losses.is_empty(),
             "{} of {} writes are lost and {} wrong\n{}",
@@ -143,7 +169,7 @@ impl Scene {
     }
 
     /// Waits until a replica follows a master, and holds the same keys and values.
-    pub(super) async fn is_copy(&self, replica: usize, master: usize) {
+    pub(crate) async fn is_copy(&self, replica: usize, master: usize) {
         let (replica, master) = (&self.nodes[replica], &self.nodes[master]);
         self.until("the replica is a copy of its master", async || {
             let follows = replica.follows().await;
@@ -162,30 +188,101 @@ impl Scene {
     }
 
     /// Waits until a node is a shard's master, in the store and in fact.
-    pub(super) async fn is_master(&self, shard: usize, node: usize) {
+    pub(crate) async fn is_master(&self, shard: usize, node: usize) {
         self.master_becomes(shard, &self.nodes[node]).await;
     }
 
     /// The process of the only member.
-    pub(super) fn daemon(&self) -> &Process {
+    pub(crate) fn daemon(&self) -> &Process {
         self.group.members[0].running()
     }
 
     /// Replaces the cluster's settings.
-    pub(super) async fn set(&self, settings: Value) {
+    pub(crate) async fn set(&self, settings: Value) {
         let path = format!("{CLUSTER}/settings");
         let reply = self.client().put(&path, &settings).await;
         assert_eq!(reply.status, 200, "{}", reply.complaint());
     }
 
     /// Requests a failover.
-    pub(super) async fn fail_over(&self, shard: usize, body: Value) -> Reply {
+    pub(crate) async fn fail_over(&self, shard: usize, body: Value) -> Reply {
         let path = format!("{CLUSTER}/shards/{shard}/failover");
         self.client().post(&path, &body).await
     }
 
+    /// Makes a node the master of its shard. That is refused until it has been seen with all data.
+    pub(crate) async fn hand_over(&self, shard: usize, node: usize) {
+        let request = json!({"preferred_node_id": self.shown(node).await["id"]});
+        self.until("the failover is granted", async || {
+            let reply = self.fail_over(shard, request.clone()).await;
+            (reply.status == 200).then_some(()).ok_or(reply.body)
+        })
+        .await;
+        self.is_master(shard, node).await;
+    }
+
+    /// Waits until all other nodes of a replica set are copies of this one, and the leader has seen that.
+    pub(crate) async fn all_follow(&self, master: usize) {
+        self.is_master(0, master).await;
+        for replica in (0..self.nodes.len()).filter(|node| *node != master) {
+            self.is_copy(replica, master).await;
+            self.nodes[replica]
+                .caught_up_with(&self.nodes[master])
+                .await;
+        }
+        self.probed().await;
+    }
+
+    /// Waits until another node than `old` is the master of shard 0, and returns it.
+    pub(crate) async fn successor_of(&self, old: usize) -> usize {
+        let new = self
+            .until("the master is replaced", async || {
+                let master = self.master(0).await?;
+                let place = self.seeds().iter().position(|addr| *addr == master);
+                place.filter(|node| *node != old).ok_or(master)
+            })
+            .await;
+        self.is_master(0, new).await;
+        new
+    }
+
+    /// Sends a request to a path below the cluster's, which must answer with this status.
+    pub(crate) async fn answers(
+        &self,
+        status: u16,
+        method: &str,
+        below: &str,
+        body: Value,
+    ) -> Reply {
+        let path = format!("{CLUSTER}{below}");
+        let reply = self.client().send_json(method, &path, &body).await;
+        assert_eq!(reply.status, status, "{method} {path}: {}", reply.body);
+        reply
+    }
+
+    /// The cluster as the API shows it, with its status.
+    pub(crate) async fn view(&self) -> Value {
+        let reply = self.client().get(&format!("{CLUSTER}?status=true")).await;
+        assert_eq!(reply.status, 200, "{}", reply.complaint());
+        reply.json()["data"]["cluster"].take()
+    }
+
+    /// Waits until a warning has these words, or until none has.
+    pub(crate) async fn warns(&self, words: &str, is_expected: bool) {
+        self.until(
+            &format!("a warning of {words:?} is {is_expected}"),
+            async || {
+                let warnings = self.view().await["warnings"].to_string();
+                (warnings.contains(words) == is_expected)
+                    .then_some(())
+                    .ok_or(warnings)
+            },
+        )
+        .await;
+    }
+
     /// A node as the API shows it, with its status.
-    pub(super) async fn shown(&self, node: usize) -> Value {
+    pub(crate) async fn shown(&self, node: usize) -> Value {
         let addr = json!(self.nodes[node].addr());
         let mut nodes = self.statuses().await.unwrap().into_iter();
         nodes.find(|node| node["addr"] == addr).unwrap()
@@ -197,14 +294,14 @@ impl Scene {
     }
 
     /// The messages of the troubles of this kind.
-    pub(super) async fn troubles(&self, kind: &str) -> Vec<String> {
+    pub(crate) async fn troubles(&self, kind: &str) -> Vec<String> {
         let all = self.all_troubles().await;
         let troubles = all.iter().filter(|trouble| trouble["kind"] == kind);
         troubles.map(|trouble| text(&trouble["message"])).collect()
     }
 
     /// Waits for a trouble of this kind; its message.
-    pub(super) async fn trouble(&self, kind: &str) -> String {
+    pub(crate) async fn trouble(&self, kind: &str) -> String {
         self.until(&format!("there is the trouble {kind}"), async || {
             let found = self.troubles(kind).await.pop();
             found.ok_or_else(|| "there is none".to_owned())
@@ -213,7 +310,7 @@ impl Scene {
     }
 
     /// Waits until there is no trouble.
-    pub(super) async fn is_calm(&self) {
+    pub(crate) async fn is_calm(&self) {
         self.until("there is no trouble", async || {
             match self.all_troubles().await {
                 troubles if troubles.is_empty() => Ok(()),
@@ -224,17 +321,17 @@ impl Scene {
     }
 
     /// Waits for an event of this kind; the text of the newest.
-    pub(super) async fn told(&self, kind: &str) -> String {
+    pub(crate) async fn told(&self, kind: &str) -> String {
         text(&self.event(kind).await["text"])
     }
 
-    pub(super) async fn has_no_event(&self, kind: &str) {
+    pub(crate) async fn has_no_event(&self, kind: &str) {
         let count = self.count_events(kind).await;
         assert_eq!(count, 0, "events {kind}\n{}", self.story().await);
     }
 
     /// All events, a line each.
-    pub(super) async fn story(&self) -> String {
+    pub(crate) async fn story(&self) -> String {
         let events = self.events().await.unwrap_or_default();
         let line =
             |event: &Value| format!("{} {} {}\n", event["at_ms"], event["kind"], event["text"]);
@@ -242,7 +339,7 @@ impl Scene {
     }
 
     /// [`eventually`], with the events in its complaint.
-    pub(super) async fn until<T>(
+    pub(crate) async fn until<T>(
         &self,
         what: &str,
         mut check: impl AsyncFnMut() -> Result<T, String>,
@@ -259,7 +356,7 @@ impl Scene {
 }
 
 /// What a command prints on both streams; it must succeed.
-pub(super) async fn portolan(group: &Cluster, line: &str) -> String {
+pub(crate) async fn portolan(group: &Cluster, line: &str) -> String {
     let mut command = Command::new(binary());
     command.env_clear().args(line.split(' '));
     command.env("PORTOLAN_SERVER", group.members[0].address());
@@ -270,7 +367,7 @@ pub(super) async fn portolan(group: &Cluster, line: &str) -> String {
 }
 
 /// Repeats the assertions of `check` for this long: what must not happen has no condition to wait for.
-pub(super) async fn throughout(time: Duration, mut check: impl AsyncFnMut()) {
+pub(crate) async fn throughout(time: Duration, mut check: impl AsyncFnMut()) {
     let start = Instant::now();
     while start.elapsed() < time {
         sleep(PAUSE * 2).await;
@@ -279,7 +376,7 @@ pub(super) async fn throughout(time: Duration, mut check: impl AsyncFnMut()) {
 }
 
 /// The text counts so many missing writes, in any unit. Servers count a few entries of their own as writes.
-pub(super) fn assert_counts(text: &str, missing: usize) {
+pub(crate) fn assert_counts(text: &str, missing: usize) {
     let bounds = ["has lost at least ", "has lost up to "];
     let counted = bounds.iter().find_map(|bound| text.split_once(bound));
     let (_, counted) = counted.unwrap_or_else(|| panic!("no count in {text:?}"));
@@ -289,6 +386,17 @@ pub(super) fn assert_counts(text: &str, missing: usize) {
     assert!(count >= missing, "{missing} are missing, but: {text}");
     let is_exact = unit.starts_with("bytes") || count <= missing + 3;
     assert!(is_exact, "only {missing} are missing, but: {text}");
+}
+
+/// The request is refused, with these words.
+#[track_caller]
+pub(crate) fn assert_refused(reply: &Reply, words: &str) {
+    let is_refused = reply.status >= 400 && reply.status != 500;
+    assert!(
+        is_refused && reply.body.contains(words),
+        "no refusal with {words:?}: {}",
+        reply.complaint()
+    );
 }
 
 fn text(value: &Value) -> String {

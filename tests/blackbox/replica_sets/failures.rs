@@ -1,0 +1,79 @@
+//! Whichever node is the master dies, hangs, returns empty, and at last is replaced by a stranger.
+
+use std::collections::BTreeMap;
+
+use portolan_tests::{Flavour, RedisOptions, RedisServer, needs_kvrocks};
+
+use super::{idle_client, is_disconnected};
+use crate::scene::Scene;
+use crate::stage::put;
+
+async fn outlives_its_masters(options: RedisOptions) {
+    let mut scene = Scene::replica_set(&options, 3).await;
+    let id = scene.shown(0).await["id"].take();
+    is_whole(&mut scene, 0).await;
+
+    scene.nodes[0].kill();
+    let second = scene.successor_of(0).await;
+    scene.write(20).await;
+    scene.nodes[0].restart().await;
+    is_whole(&mut scene, second).await;
+    assert_eq!(scene.shown(0).await["id"], id);
+
+    let application = idle_client(&scene.nodes[second]).await;
+    scene.nodes[second].pause();
+    let third = scene.successor_of(second).await;
+    scene.write(20).await;
+    scene.nodes[second].resume();
+    is_disconnected(application).await;
+    is_whole(&mut scene, third).await;
+
+    scene.nodes[third].wipe();
+    scene.nodes[third].restart().await;
+    let fourth = scene.successor_of(third).await;
+    is_whole(&mut scene, fourth).await;
+
+    leaves_a_stranger_alone(&mut scene, fourth, options).await;
+}
+
+async fn is_whole(scene: &mut Scene, master: usize) {
+    scene.write(20).await;
+    scene.all_follow(master).await;
+    scene.has_lost_nothing().await;
+    scene.is_calm().await;
+}
+
+/// The replicas must not copy the stranger, nor the stranger them.
+async fn leaves_a_stranger_alone(scene: &mut Scene, master: usize, options: RedisOptions) {
+    let other = RedisServer::start(options).await;
+    put(&other, "its", "own").await;
+    scene.nodes[master].give_way_to(other).await;
+    let mut its_client = idle_client(&scene.nodes[master]).await;
+    scene.successor_of(master).await;
+    scene.write(20).await;
+    scene.probed().await;
+
+    scene.has_lost_nothing().await;
+    assert_eq!(scene.shown(master).await["outage"], "stranger");
+    let stranger = &scene.nodes[master];
+    assert_eq!(stranger.follows().await, None);
+    let own = BTreeMap::from([("its".to_owned(), "own".to_owned())]);
+    assert_eq!(stranger.contents().await, Ok(own));
+    assert_eq!(its_client.call(&["SET", "its", "next"]).await.text(), "OK");
+}
+
+#[tokio::test]
+async fn redis_without_a_file_outlives_its_masters() {
+    outlives_its_masters(RedisOptions::standalone(Flavour::Redis7)).await;
+}
+
+#[tokio::test]
+async fn valkey_with_a_file_outlives_its_masters() {
+    outlives_its_masters(RedisOptions::standalone(Flavour::Valkey9).with_config_file()).await;
+}
+
+#[tokio::test]
+async fn kvrocks_without_a_file_outlives_its_masters() {
+    needs_kvrocks!();
+    outlives_its_masters(RedisOptions::standalone(Flavour::Kvrocks)).await;
+}
