@@ -309,6 +309,22 @@ groups:
           summary: "A migration of {{ $labels.job }} makes no progress ({{ $labels.kind }})."
           runbook: docs/runbook.md#portolanmigrationstuck
 
+      - alert: PortolanClusterCertificateEnding
+        expr: max by (job, kind) (portolan_trouble{kind="cluster-certificate"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of a cluster that {{ $labels.job }} manages ends soon, or has ended."
+          runbook: docs/runbook.md#portolanclustercertificateending
+
+      - alert: PortolanSiteUndefined
+        expr: max by (job, kind) (portolan_trouble{kind="site-undefined"}) > 0
+        for: 30m
+        labels: {severity: info}
+        annotations:
+          summary: "A cluster of {{ $labels.job }} names a site that DNS steering does not have."
+          runbook: docs/runbook.md#portolansiteundefined
+
   - name: portolan-plugins
     rules:
       - alert: PortolanPluginFailed

@@ -129,6 +129,7 @@
   series:
     portolan_shards_nodes{namespace="shop",cluster="cart",state="down"}: {quiet: "0x60", firing: "1x60"}
     portolan_shards_nodes{namespace="shop",cluster="cart",state="up"}: {quiet: "2x60", firing: "1x60"}
+    portolan_trouble{kind="node-drained"}: {quiet: "1x60", firing: "0x60"}
 
 - alert: PortolanFailover
   series:
@@ -163,6 +164,14 @@
 - alert: PortolanMigrationStuck
   series:
     portolan_trouble{kind="migration-failed"}: {quiet: "0x60", firing: "1x60"}
+
+- alert: PortolanClusterCertificateEnding
+  series:
+    portolan_trouble{kind="cluster-certificate"}: {quiet: "0x60", firing: "1x60"}
+
+- alert: PortolanSiteUndefined
+  series:
+    portolan_trouble{kind="site-undefined"}: {quiet: "0x60", firing: "1x60"}
 
 - alert: PortolanPluginFailed
   series:

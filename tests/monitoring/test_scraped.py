@@ -67,8 +67,8 @@ def test_every_kind_of_trouble_has_an_alert(prometheus):
     selectors = [found for rule in RULES for found in re.findall(r"portolan_trouble{.*?}", rule["expr"])]
     covered = {series["kind"] for selector in selectors for series in prometheus.series(selector)}
     exported = {series["kind"] for series in prometheus.series("portolan_trouble")}
-    # PortolanNodeDown uses a metric that also names the cluster.
-    assert exported - covered == {"node-down"}
+    # PortolanNodeDown uses a metric that also names the cluster. Maintenance raises no alert.
+    assert exported - covered == {"node-down", "node-drained"}
 
 
 @pytest.mark.parametrize(

@@ -3,8 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Something that needs an operator's attention. What an operator asked for is not a trouble, and neither is
-/// work in progress.
+/// Something that needs an operator's attention. What an operator asked for is at most a notice, and work in
+/// progress is no trouble.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Trouble {
     /// What is wrong, as one word.
@@ -137,9 +137,9 @@ kinds! {
     WrongAnswer = "wrong-answer",
     /// It cannot be found out what the name servers of a zone answer.
     NotVerified = "not-verified",
-    /// A node of a sharded cluster does not answer, or refuses to work.
+    /// A node of a cluster does not answer, or refuses to work.
     NodeDown = "node-down",
-    /// A replica has lost its master, or has not copied all data yet.
+    /// A replica has lost its master, has not copied all data yet, or lags too far.
     ReplicaBehind = "replica-behind",
     /// A node may hold writes that its master does not have.
     NeedsResync = "needs-resync",
@@ -153,6 +153,12 @@ kinds! {
     MigrationStalled = "migration-stalled",
     /// A migration was given up and waits for an operator.
     MigrationFailed = "migration-failed",
+    /// A certificate of a cluster ends soon, or has ended: an authority's, the client's or a node's.
+    ClusterCertificate = "cluster-certificate",
+    /// A node is drained, and waits for an operator to resume it.
+    NodeDrained = "node-drained",
+    /// A cluster names a site that is none of the sites of DNS steering.
+    SiteUndefined = "site-undefined",
 }
 
 impl TroubleKind {
@@ -160,7 +166,11 @@ impl TroubleKind {
     pub fn is_notice(self) -> bool {
         matches!(
             self,
-            Self::PluginHeld | Self::StoreNearlyFull | Self::NotVerified
+            Self::PluginHeld
+                | Self::StoreNearlyFull
+                | Self::NotVerified
+                | Self::NodeDrained
+                | Self::SiteUndefined
         )
     }
 }

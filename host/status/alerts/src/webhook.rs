@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use portolan_sandbox::{Access, BindingLimits, HostGrant, Proxy};
-use portolan_types::Objects;
+use portolan_types::{Objects, TroubleKind};
 use schemars::JsonSchema;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, Serialize};
@@ -77,7 +77,7 @@ pub struct WebhookView {
     /// The word `set` if it has a signing secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// The kinds of conditions that it gets; empty for all.
+    /// The kinds of conditions that it gets; empty for all but `node-drained`.
     pub kinds: BTreeSet<String>,
     /// Whether its host may have a private address.
     pub allow_private: bool,
@@ -299,9 +299,10 @@ impl Webhook {
         }
     }
 
-    /// Whether it gets conditions of this kind.
+    /// Whether it gets conditions of this kind. Maintenance alarms only those who ask for it.
     pub fn wants(&self, kind: &str) -> bool {
-        self.kinds.is_empty() || self.kinds.contains(kind)
+        self.kinds.contains(kind)
+            || self.kinds.is_empty() && kind != TroubleKind::NodeDrained.name()
     }
 
     /// The webhook without its secrets.
@@ -460,6 +461,7 @@ mod tests {
         );
         assert_eq!(changed.secret().unwrap().expose_secret(), "SECret");
         assert!(changed.wants("anything") && !standing.wants("anything"));
+        assert!(!changed.wants("node-drained"));
     }
 
     #[test]

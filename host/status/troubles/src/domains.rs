@@ -3,7 +3,7 @@
 
 mod backups;
 mod certificate;
-mod clusters;
+pub(crate) mod clusters;
 pub(crate) mod credential_files;
 mod dns;
 pub(crate) mod group;

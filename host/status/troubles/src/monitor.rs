@@ -28,6 +28,10 @@ use crate::webhooks::Webhooks;
 
 /// How often a member looks for troubles.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
+/// The leader asks every node when it looks, so with many nodes it looks less often, down to this interval.
+const LONGEST_WATCH_INTERVAL: Duration = Duration::from_secs(15);
+/// How many nodes it asks in an average second, between these two intervals.
+const NODES_PER_SECOND: usize = 200;
 /// How often the leader checks whether a webhook has a message due.
 const NOTIFY_INTERVAL: Duration = Duration::from_secs(2);
 /// The name under which the status lists the work for webhooks. Alert rules may match on it, so it stays.
@@ -130,8 +134,10 @@ impl StatusMonitor {
         let mut debounce = Debounce::default();
         loop {
             let leads = self.domains.member.leadership().borrow().is_self;
+            let mut interval = WATCH_INTERVAL;
             if leads {
                 let status = self.status().await;
+                interval = watch_interval(status.node_count());
                 self.gauges.set(&status.troubles);
                 // A part that could not be read may still be in trouble.
                 if status.is_complete() {
@@ -143,7 +149,7 @@ impl StatusMonitor {
                 self.gauges
                     .set(&group::own(&Report::own(&self.domains).await));
             }
-            sleep(WATCH_INTERVAL).await;
+            sleep(interval).await;
         }
     }
 
@@ -168,4 +174,10 @@ impl StatusMonitor {
         };
         term.run_until_cancelled(notifying).await;
     }
+}
+
+/// The leader's pause after it has asked so many nodes. Their number is unknown if that took too long.
+fn watch_interval(nodes: Option<usize>) -> Duration {
+    let seconds = nodes.map_or(u64::MAX, |nodes| (nodes / NODES_PER_SECOND) as u64);
+    Duration::from_secs(seconds).clamp(WATCH_INTERVAL, LONGEST_WATCH_INTERVAL)
 }

@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::conditions::Conditions;
+use crate::domains::clusters::sites;
 use crate::domains::group::{self, MemberStatus};
 use crate::domains::{plugins, profile};
 use crate::report::{Report, Reports};
@@ -88,6 +89,10 @@ impl Status {
         ];
         let mut found: Conditions = of_members.into_iter().flatten().collect();
         let (dns, clusters) = (found.add(dns), found.add(clusters));
+        if let (Some(dns), Some(clusters)) = (&dns, &clusters) {
+            let defined = dns.sites.iter().map(|it| it.code().as_str()).collect();
+            found.troubles.extend(sites::undefined(clusters, &defined));
+        }
         let warnings = answered().flat_map(|(_, report)| report.warnings.clone());
         found.warnings.extend(warnings);
         let (sites, zones, events) = dns.map_or((None, None, None), |mut dns| {
@@ -110,6 +115,12 @@ impl Status {
             clusters,
             events,
         }
+    }
+
+    /// How many nodes all clusters have, if they could be read.
+    pub(crate) fn node_count(&self) -> Option<usize> {
+        let shards = self.clusters.as_ref()?.values().flat_map(|it| &it.shards);
+        Some(shards.map(|shard| shard.nodes.len()).sum())
     }
 
     /// Whether all parts could be read.

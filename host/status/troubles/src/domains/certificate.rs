@@ -7,7 +7,7 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// A certificate is in trouble in the last part of its lifetime, one of this many. Tools renew theirs when a third
 /// is left, whether that is hours or months.
-const LAST_OF: u64 = 10;
+pub(super) const LAST_OF: u64 = 10;
 
 /// The trouble with this member's certificate, if there is one.
 pub(crate) fn trouble(member: &Member) -> Option<Trouble> {

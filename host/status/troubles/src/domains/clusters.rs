@@ -1,13 +1,17 @@
-//! Sharded clusters: nodes, their data and their topology, and migrations.
+//! Clusters: nodes, their data and their topology, and migrations.
+
+mod certificates;
+pub(crate) mod sites;
+mod warnings;
 
 use std::collections::BTreeMap;
 
 use portolan_engine::Role;
 use portolan_shards::{
-    ClusterStatus, ClusterView, JobState, JobView, LinkState, NodeStatus, NodeView, ShardView,
-    Shards, ShardsError,
+    ClusterStatus, ClusterView, JobState, JobView, LinkState, NodeStatus, NodeView, Outage,
+    ShardView, Shards, ShardsError,
 };
-use portolan_types::{MemberId, Trouble, TroubleKind};
+use portolan_types::{MemberId, Trouble, TroubleKind, now_ms};
 
 use crate::conditions::{ConditionSource, Conditions};
 
@@ -24,11 +28,12 @@ impl ConditionSource for Shards {
         let clusters = self.status().await?;
         let warnings = clusters.iter().flat_map(|cluster| {
             let warnings = cluster.view.warnings.iter();
-            warnings.map(|warning| format!("cluster {}: {warning}", cluster.name))
+            warnings.map(|warning| (cluster.name.as_str(), warning.as_str()))
         });
+        let now_s = now_ms() / 1_000;
         let conditions = Conditions {
-            troubles: clusters.iter().flat_map(troubles).collect(),
-            warnings: warnings.collect(),
+            troubles: clusters.iter().flat_map(|it| troubles(it, now_s)).collect(),
+            warnings: warnings::summarise(warnings),
         };
         let views = clusters.into_iter().map(|it| (it.name, it.view));
         Ok((views.collect(), conditions))
@@ -36,7 +41,7 @@ impl ConditionSource for Shards {
 }
 
 /// What is wrong with a cluster.
-fn troubles(cluster: &ClusterStatus) -> Vec<Trouble> {
+fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
     let ClusterStatus { name, view, jobs } = cluster;
     let shards = view.shards.iter().enumerate().flat_map(|(index, shard)| {
         let found = [lost(name, index, shard), unwritable(index, shard)];
@@ -49,24 +54,49 @@ fn troubles(cluster: &ClusterStatus) -> Vec<Trouble> {
         .flat_map(|shard| shard.nodes.iter().map(move |node| (shard, node)));
     let nodes = nodes.flat_map(|(shard, node)| {
         let is_reported = node.role == Role::Master && shard.unwritable.is_some();
-        let found = [
+        let faults = [
             down(node).filter(|_| !is_reported),
-            behind(node),
+            behind(node).or_else(|| lagging(node)),
             node.needs_resync.then(|| needs_resync(node)),
-            ahead(node, view.version),
         ];
-        let found = found.into_iter().flatten();
+        let faults = faults.into_iter().filter(|_| !is_out_of_service(node));
+        let others = [
+            ahead(node, view.version),
+            node.drained.then(|| drained(name, node)),
+        ];
+        let found = faults.chain(others).flatten();
         found.map(|found| (node.addr.to_string(), found))
     });
     let jobs = jobs.iter().filter_map(|view| {
         let part = format!("migration {}", view.job.id);
         Some((part, migration(view)?))
     });
-    let troubles = shards.chain(nodes).chain(jobs).map(|(part, (kind, text))| {
+    let certificates = certificates::ending(view, now_s);
+    let certificates =
+        certificates.map(|(part, text)| (part, (TroubleKind::ClusterCertificate, text)));
+    let found = shards.chain(nodes).chain(jobs).chain(certificates);
+    let troubles = found.map(|(part, (kind, text))| {
         let subject = format!("{name} {part}");
         Trouble::new(kind, subject, format!("cluster {name}: {text}"))
     });
     troubles.collect()
+}
+
+fn nodes(view: &ClusterView) -> impl Iterator<Item = &NodeView> {
+    view.shards.iter().flat_map(|shard| &shard.nodes)
+}
+
+/// Whether no client depends on a node. A master that was drained by force still takes the writes of its shard.
+fn is_out_of_service(node: &NodeView) -> bool {
+    node.drained && node.role == Role::Slave
+}
+
+fn drained(cluster: &str, node: &NodeView) -> (TroubleKind, String) {
+    let addr = &node.addr;
+    let text = format!(
+        "{addr} is drained; after its maintenance, run `portolan node resume {cluster} {addr}`"
+    );
+    (TroubleKind::NodeDrained, text)
 }
 
 fn lost(cluster: &str, index: usize, shard: &ShardView) -> Option<(TroubleKind, String)> {
@@ -117,6 +147,20 @@ fn behind(node: &NodeView) -> Option<(TroubleKind, String)> {
     Some((TroubleKind::ReplicaBehind, text))
 }
 
+/// A replica that is linked, and that the leader has taken from the readers for its lag.
+fn lagging(node: &NodeView) -> Option<(TroubleKind, String)> {
+    let (Some(NodeStatus::Up(report)), Some(Outage::Behind)) = (&node.status, &node.outage) else {
+        return None;
+    };
+    // The stored outage outlasts its cause by a probe.
+    report.replication.as_ref()?.lag.filter(|lag| *lag > 0)?;
+    let text = format!(
+        "the replica {} lags by more than `replica_max_lag`, so readers are not sent to it",
+        node.addr
+    );
+    Some((TroubleKind::ReplicaBehind, text))
+}
+
 fn needs_resync(node: &NodeView) -> (TroubleKind, String) {
     let text = format!(
         "{} may hold writes that its master does not have, and cannot become the master until it is \
@@ -162,13 +206,12 @@ fn migration(view: &JobView) -> Option<(TroubleKind, String)> {
 
 #[cfg(test)]
 mod tests {
-    use portolan_engine::EngineKind;
-    use portolan_shards::{ClusterView, Job, MovingSlots, NodeReport, ShardTraits, ShardView};
+    use portolan_shards::{Job, MovingSlots, NodeReport, Replication, ShardTraits};
     use serde_json::json;
 
     use super::*;
 
-    fn node(status: Option<NodeStatus>) -> NodeView {
+    pub(super) fn node(status: Option<NodeStatus>) -> NodeView {
         NodeView {
             id: "a".repeat(40).parse().unwrap(),
             addr: "db:6666".parse().unwrap(),
@@ -178,6 +221,10 @@ mod tests {
             created_at: 0,
             needs_resync: false,
             version_ahead: None,
+            site: None,
+            priority: None,
+            drained: false,
+            outage: None,
             status,
         }
     }
@@ -187,6 +234,7 @@ mod tests {
             role: Role::Slave,
             version: Some(version),
             sequence: 7,
+            process: None,
             replication: None,
         }
     }
@@ -208,8 +256,8 @@ mod tests {
         }
     }
 
-    /// The kinds that are found in a cluster at version 4.
-    fn found(node: NodeView, jobs: Vec<JobView>) -> Vec<TroubleKind> {
+    /// A cluster at version 4.
+    pub(super) fn view(node: NodeView) -> ClusterView {
         let shard = ShardView {
             nodes: vec![node],
             slot_ranges: None,
@@ -221,18 +269,17 @@ mod tests {
             loss: None,
             unwritable: None,
         };
+        let view = json!({"name": "c", "version": 4, "engine": "kvrocks", "shards": [shard]});
+        serde_json::from_value(view).unwrap()
+    }
+
+    fn found(node: NodeView, jobs: Vec<JobView>) -> Vec<TroubleKind> {
         let cluster = ClusterStatus {
             name: "ns/c".into(),
-            view: ClusterView {
-                name: "c".into(),
-                version: 4,
-                engine: EngineKind::Kvrocks,
-                shards: vec![shard],
-                warnings: vec![],
-            },
+            view: view(node),
             jobs,
         };
-        let troubles = troubles(&cluster).into_iter();
+        let troubles = troubles(&cluster, 0).into_iter();
         troubles
             .inspect(|it| {
                 let about = ["ns/c db:6666", "ns/c migration 3"];
@@ -276,6 +323,36 @@ mod tests {
             found(stale, vec![]),
             [TroubleKind::NodeDown, TroubleKind::NeedsResync]
         );
+    }
+
+    #[test]
+    fn a_drained_node_is_only_a_notice_unless_its_shard_needs_it() {
+        let mut node = node(Some(NodeStatus::Loading));
+        node.drained = true;
+        assert_eq!(found(node.clone(), vec![]), [TroubleKind::NodeDrained]);
+        node.role = Role::Master;
+        assert_eq!(
+            found(node, vec![]),
+            [TroubleKind::NodeDown, TroubleKind::NodeDrained]
+        );
+    }
+
+    #[test]
+    fn a_linked_replica_is_behind_while_it_lags_too_far() {
+        let with = |lag, outage| {
+            let mut report = report(4);
+            report.replication = Some(Replication {
+                link: LinkState::Up,
+                lag: Some(lag),
+                last_contact_s: None,
+            });
+            let mut node = node(Some(NodeStatus::Up(report)));
+            node.outage = outage;
+            found(node, vec![])
+        };
+        assert_eq!(with(9, None), []);
+        assert_eq!(with(9, Some(Outage::Behind)), [TroubleKind::ReplicaBehind]);
+        assert_eq!(with(0, Some(Outage::Behind)), [], "it has caught up");
     }
 
     #[test]

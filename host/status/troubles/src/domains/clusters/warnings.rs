@@ -1,0 +1,53 @@
+//! Keeps the warnings of many clusters readable. Servers that are set up alike all have the same ones.
+
+use std::collections::BTreeMap;
+
+/// So many warnings of one kind are shown. The status has all of them in the views of their clusters.
+const SHOWN: usize = 3;
+
+/// The first warnings of each kind, and the number of the others. Each is given after the name of its cluster.
+pub(super) fn summarise<'a>(warnings: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<String> {
+    let mut kinds = BTreeMap::<_, Vec<_>>::new();
+    for (cluster, warning) in warnings {
+        kinds
+            .entry(kind(warning))
+            .or_default()
+            .push((cluster, warning));
+    }
+    let mut lines = Vec::new();
+    for alike in kinds.into_values() {
+        let (shown, count) = (alike.iter().take(SHOWN), alike.len());
+        lines.extend(shown.map(|(cluster, warning)| format!("cluster {cluster}: {warning}")));
+        if count > SHOWN {
+            lines.push(format!("there are {count} warnings of that kind; `portolan status --json` has all, under `clusters`"));
+        }
+    }
+    lines
+}
+
+/// The words of a warning without its addresses and numbers.
+fn kind(warning: &str) -> Vec<&str> {
+    let words = warning.split(' ');
+    words
+        .filter(|word| !word.bytes().any(|it| it.is_ascii_digit()))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thousand_like_warnings_do_not_hide_another() {
+        let common =
+            Vec::from_iter((0..1_000).map(|port| format!("at db:{port}, `appendonly` is off")));
+        let common = common.iter().map(|it| ("ns/a", it.as_str()));
+        let lines = summarise(common.chain([("ns/b", "at db:1, `use-rsid-psync` is off")]));
+        assert_eq!(lines[0], "cluster ns/a: at db:0, `appendonly` is off");
+        assert!(lines[SHOWN].starts_with("there are 1000 warnings"));
+        assert_eq!(
+            lines[SHOWN + 1..],
+            ["cluster ns/b: at db:1, `use-rsid-psync` is off"]
+        );
+    }
+}
