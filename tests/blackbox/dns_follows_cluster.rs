@@ -5,35 +5,39 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use portolan_tests::{
-    Client, Daemon, Flavour, RedisOptions, RedisServer, Resp, Setup, dig, eventually,
+    CLUSTER, Client, Daemon, Flavour, RedisOptions, RedisServer, Resp, Setup, dig, eventually,
 };
 use serde_json::{Value, json};
 
 use crate::dns::{bind, in_sync};
-use crate::stage::RealStage;
+use crate::stage::{RealStage, alone};
 
 const ZONE: &str = "db.test";
 const SHARDS: usize = 3;
 /// Zones are compared so rarely that only the topology itself can move a record.
 const CONFIG: &str = "[steering]\ninterval_ms = 600000\n";
 
-/// Three shards of a master and a replica, and for each of them a service that follows its master and
-/// one that follows its replica; `masters` and `replicas` follow those of all shards.
-async fn stage() -> RealStage {
+/// A cluster of `count` servers, and the services `masters` and `replicas`, which follow those of all shards.
+async fn followed(
+    setup: Setup,
+    options: RedisOptions,
+    count: usize,
+    per_shard: usize,
+) -> RealStage {
     let mut nodes = vec![];
-    for host in 0..2 * SHARDS {
+    for host in 0..count {
         let options = RedisOptions {
             host: Ipv4Addr::new(127, 66, 0, host as u8 + 1).into(),
-            ..RedisOptions::new(Flavour::Valkey9)
+            ..options.clone()
         };
         nodes.push(RedisServer::start(options).await);
     }
     let setup = Setup {
         config: CONFIG.into(),
         dns: true,
-        ..Setup::default()
+        ..setup
     };
-    let stage = RealStage::of(setup, nodes, 2).await;
+    let stage = RealStage::of(setup, nodes, per_shard).await;
     let client = stage.client();
     bind(
         &client,
@@ -41,13 +45,22 @@ async fn stage() -> RealStage {
         &json!({"plugin": "local", "zones": [ZONE]}),
     )
     .await;
+    follow(&client, "masters", json!({})).await;
+    follow(&client, "replicas", json!({"role": "replica"})).await;
+    stage
+}
+
+/// Three shards of a master and a replica, and for each of them a service that follows its master and
+/// one that follows its replica.
+async fn stage() -> RealStage {
+    let options = RedisOptions::new(Flavour::Valkey9);
+    let stage = followed(Setup::default(), options, 2 * SHARDS, 2).await;
+    let client = stage.client();
     for shard in 0..SHARDS {
         let of_shard = |role| json!({"shard": shard, "role": role});
         follow(&client, &format!("master{shard}"), of_shard("master")).await;
         follow(&client, &format!("replica{shard}"), of_shard("replica")).await;
     }
-    follow(&client, "masters", json!({})).await;
-    follow(&client, "replicas", json!({"role": "replica"})).await;
     in_sync(&client, ZONE).await;
     stage
 }
@@ -146,9 +159,12 @@ async fn dns_follows_a_cluster_whose_masters_die() {
         assert_eq!(host(&new), replica);
         println!("{old} died: DNS said {new} {after:.0?} after the store did");
     }
-    // As in the store, each dead master is now a replica of the new one.
+    // The only replica of each shard is its dead master, so readers are sent to the new one.
     assert_eq!(stage.at("slave").await, first);
-    stage.records_agree().await;
+    for server in stage.group.members.iter().map(Daemon::dns_address) {
+        answers(server, "masters", &second).await;
+        answers(server, "replicas", &second).await;
+    }
 }
 
 #[tokio::test]
@@ -170,4 +186,47 @@ async fn dns_follows_a_cluster_whose_nodes_fail_over_by_themselves() {
         stage.records_agree().await;
     }
     assert_eq!(stage.count_events("failover").await, 2);
+}
+
+/// Waits until the status has exactly these kinds of trouble.
+async fn troubles_are(client: &Client, kinds: &[&str]) {
+    eventually(&format!("the troubles are {kinds:?}"), async || {
+        let troubles = client.get("/api/v1/status").await.json()["troubles"].take();
+        let found = troubles.as_array().unwrap().iter().map(|it| &it["kind"]);
+        found.eq(kinds).then_some(()).ok_or(troubles.to_string())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn dns_follows_the_master_and_the_fit_replicas_of_a_replica_set() {
+    let options = RedisOptions::standalone(Flavour::Valkey9);
+    let mut stage = followed(alone(), options, 3, 3).await;
+    let (client, server) = (stage.client(), stage.group.members[0].dns_address());
+    let hosts = Vec::from_iter(stage.nodes.iter().map(|it| it.host().to_string()));
+    answers(server, "masters", &hosts[..1]).await;
+    answers(server, "replicas", &hosts[1..]).await;
+
+    // A paused replica stays linked, and applies no writes.
+    let pause = ["CLIENT", "PAUSE", "600000", "WRITE"];
+    assert_eq!(stage.nodes[1].call(&pause).await, Resp::ok());
+    stage.nodes[0]
+        .call(&["SET", "large", &"x".repeat(2 << 20)])
+        .await;
+    answers(server, "replicas", &hosts[2..]).await;
+    troubles_are(&client, &["replica-behind"]).await;
+
+    // With the other one drained, only the master is left.
+    let drain = format!("{CLUSTER}/nodes/{}/drain", stage.nodes[2].addr());
+    let reply = client.post(&drain, &json!({})).await;
+    assert_eq!(reply.status, 200, "{}", reply.body);
+    answers(server, "replicas", &hosts[..1]).await;
+
+    stage.nodes[2].kill();
+    stage.nodes[1].call(&["CLIENT", "UNPAUSE"]).await;
+    answers(server, "replicas", &hosts[1..2]).await;
+    troubles_are(&client, &["node-drained"]).await;
+
+    stage.nodes[0].kill();
+    answers(server, "masters", &hosts[1..2]).await;
 }

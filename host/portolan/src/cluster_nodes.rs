@@ -1,50 +1,62 @@
-//! Connects DNS steering with sharded clusters: a service's records can follow the nodes of a cluster.
+//! Connects DNS steering with clusters: a service's records can follow the nodes of a cluster.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use portolan_engine::Role;
 use portolan_lines::{ClusterTarget, NodeRole};
-use portolan_shards::Shards;
+use portolan_shards::{CLUSTER_PREFIX, Cluster, Node, Shards, ShardsError};
 use portolan_steering::{Clusters, NodesUnknown};
 
 /// The clusters that this daemon manages, as steering sees them.
 pub(crate) struct ClusterNodes(pub(crate) Arc<Shards>);
 
+impl ClusterNodes {
+    async fn topology(&self, target: &ClusterTarget) -> Result<Cluster, ShardsError> {
+        let (namespace, cluster) = (&target.namespace, &target.cluster);
+        let missing =
+            || ShardsError::NotFound(format!("cluster {cluster} in namespace {namespace}"));
+        let name = format!("{namespace}/{cluster}")
+            .parse()
+            .map_err(|_| missing())?;
+        self.0.topology(&name).await?.ok_or_else(missing)
+    }
+}
+
 #[async_trait]
 impl Clusters for ClusterNodes {
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown> {
-        let (namespace, cluster, shard) = (&target.namespace, &target.cluster, target.shard);
-        let view = self.0.cluster(namespace, cluster, false).await;
-        let shards = view.map_err(|it| NodesUnknown(it.to_string()))?.shards;
-        let wanted = match target.role {
-            NodeRole::Master => Role::Master,
-            NodeRole::Replica => Role::Slave,
+        let topology = self.topology(target).await;
+        let all = topology.map_err(|it| NodesUnknown(it.to_string()))?.shards;
+        let shards = match target.shard {
+            None => &all[..],
+            Some(index) => all.get(index..=index).ok_or_else(|| {
+                let (cluster, count) = (&target.cluster, all.len());
+                NodesUnknown(format!(
+                    "{cluster} has {count} shards, and no shard {index}"
+                ))
+            })?,
         };
-        if let Some(index) = shard
-            && index >= shards.len()
-        {
-            let count = shards.len();
-            return Err(NodesUnknown(format!(
-                "{cluster} has {count} shards, and no shard {index}"
-            )));
-        }
-        let mut addresses = Vec::new();
-        for (index, view) in shards.into_iter().enumerate() {
-            if shard.is_some_and(|only| only != index) {
-                continue;
-            }
-            for node in view.nodes.into_iter().filter(|node| node.role == wanted) {
-                let address = node.addr.host().parse().map_err(|_| {
-                    NodesUnknown(format!(
-                        "the node {} has a host name, and the record needs an IP address",
-                        node.addr
-                    ))
-                })?;
-                addresses.push(address);
-            }
-        }
-        Ok(addresses)
+        let nodes = shards.iter().flat_map(|shard| match target.role {
+            NodeRole::Master => Vec::from_iter(shard.master()),
+            NodeRole::Replica => shard.readers(),
+        });
+        nodes.map(address).collect()
     }
+
+    fn depends_on(&self, target: &ClusterTarget, key: &str) -> bool {
+        let names = key
+            .strip_prefix(CLUSTER_PREFIX)
+            .and_then(|it| it.split_once('/'));
+        names == Some((&target.namespace, &target.cluster))
+    }
+}
+
+fn address(node: &Node) -> Result<IpAddr, NodesUnknown> {
+    node.addr.host().parse().map_err(|_| {
+        NodesUnknown(format!(
+            "the node {} has a host name, and the record needs an IP address",
+            node.addr
+        ))
+    })
 }

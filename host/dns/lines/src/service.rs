@@ -194,7 +194,7 @@ pub enum All {
     All,
 }
 
-/// Nodes of a sharded cluster, by their role.
+/// Nodes of a cluster, by their role.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterTarget {
@@ -217,7 +217,7 @@ pub enum NodeRole {
     /// The node that takes writes.
     #[default]
     Master,
-    /// A node that copies the master.
+    /// The replicas that are up, within their lag and not drained; the master if there is none.
     Replica,
 }
 

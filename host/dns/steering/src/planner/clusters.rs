@@ -15,6 +15,11 @@ pub struct NodesUnknown(pub String);
 pub trait Clusters: Send + Sync {
     /// The addresses of the nodes that a service follows.
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown>;
+
+    /// Whether a change of this key in the clusters' space of the store can change those nodes.
+    fn depends_on(&self, _target: &ClusterTarget, _key: &str) -> bool {
+        true
+    }
 }
 
 /// For a daemon without clusters.

@@ -123,7 +123,7 @@ impl Scheduler {
                         Err(WatchError::Closed) => return,
                     },
                     event = topologies.next() => match event {
-                        Ok(_) => self.follow_clusters().await,
+                        Ok(event) => self.follow_clusters(&event.key).await,
                         Err(WatchError::Compacted { .. }) => break,
                         Err(WatchError::Closed) => return,
                     },
@@ -157,7 +157,7 @@ impl Scheduler {
         for service in self.failovers.recent(now_ms()) {
             self.service_due(&service, Priority::Change);
         }
-        self.moved_clusters().await;
+        self.moved_clusters(None).await;
         Ok(revision)
     }
 
@@ -212,7 +212,9 @@ impl Scheduler {
                 self.failovers
                     .owners_changed(name, event, &self.reconciler.store.snapshot());
             self.service_due(name, priority);
-        } else if event.key.starts_with(keys::SERVICES) {
+        } else if let Some(service) = key.strip_prefix(keys::SERVICES) {
+            // It may have another target now, whose next nodes can be the last ones of the old target.
+            self.followed.retain(|name, _| name.as_str() != service);
             let record = event.record.as_ref();
             if let Some((zone, name)) = record.and_then(|record| location_of(key, record)) {
                 self.name_due(&zone, &name, Priority::Change);
@@ -287,21 +289,25 @@ impl Scheduler {
     }
 
     /// A cluster has changed. Services that follow other nodes now are due.
-    async fn follow_clusters(&mut self) {
-        for service in self.moved_clusters().await {
+    async fn follow_clusters(&mut self, key: &str) {
+        for service in self.moved_clusters(Some(key)).await {
             self.service_due(service.as_str(), Priority::Failover);
         }
     }
 
-    /// The services that follow other nodes than at the last call.
-    async fn moved_clusters(&mut self) -> Vec<ServiceName> {
+    /// The services that follow other nodes than at the last call: among all, or those that depend on a `changed` key.
+    async fn moved_clusters(&mut self, changed: Option<&str>) -> Vec<ServiceName> {
         let (snapshot, mut moved) = (self.reconciler.store.snapshot(), Vec::new());
         let services = snapshot.services.values().map(|it| &it.document);
         for service in services {
             let Target::Cluster(target) = &service.target else {
                 continue;
             };
-            let nodes = self.reconciler.planner.clusters.nodes(target).await;
+            let clusters = &self.reconciler.planner.clusters;
+            if changed.is_some_and(|key| !clusters.depends_on(target, key)) {
+                continue;
+            }
+            let nodes = clusters.nodes(target).await;
             let before = self.followed.insert(service.name.clone(), nodes.clone());
             if before.is_none_or(|before| before != nodes) {
                 moved.push(service.name.clone());
