@@ -65,6 +65,29 @@ class Redis(Process):
         return output("redis-cli", "-p", self.port, *command)
 
 
+class Standalone(Process):
+    """Redis outside of cluster mode, or a Sentinel. `tls` is a self-signed certificate and its key, for both sides."""
+
+    def __init__(self, folder, *settings, tls=None, is_sentinel=False):
+        self.port = free_port()
+        self.address = f"127.0.0.1:{self.port}"
+        self.client = ["redis-cli", "-p", self.port]
+        lines = ["bind 127.0.0.1", f"port {self.port}", "repl-diskless-sync-delay 0", *settings]
+        if tls:
+            certificate, key = tls
+            lines += ["port 0", f"tls-port {self.port}", "tls-replication yes", f"tls-key-file {key}"]
+            lines += [f"tls-cert-file {certificate}", f"tls-ca-cert-file {certificate}"]
+            self.client += ["--tls", "--cacert", certificate, "--cert", certificate, "--key", key]
+        file = folder / str(self.port) / "redis.conf"
+        file.parent.mkdir()
+        file.write_text("\n".join(lines))
+        super().__init__(["redis-server", file, *["--sentinel"] * is_sentinel], file.with_name("log"))
+        eventually("Redis", lambda: self.ask("ping") == "PONG")
+
+    def ask(self, *command):
+        return output(*self.client, *command)
+
+
 class PowerDns(Process):
     KEY = "key-of-powerdns"
 

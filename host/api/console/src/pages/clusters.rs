@@ -1,4 +1,4 @@
-//! The pages of sharded clusters.
+//! The pages of clusters.
 
 use serde_json::Value;
 
@@ -36,9 +36,20 @@ pub(super) static PAGES: &[Page] = &[
         ],
     ),
     page(
+        "/ui/clusters/settings",
+        "clusters/settings.html",
+        &[
+            ("settings", cluster!("/settings")),
+            ("topology", cluster!("")),
+        ],
+    ),
+    page(
         "/ui/clusters/node",
         "clusters/node.html",
-        &[("found", cluster!("/nodes/{node}"))],
+        &[
+            ("found", cluster!("/nodes/{node}")),
+            ("topology", cluster!("")),
+        ],
     ),
     page(
         "/ui/clusters/failover",
