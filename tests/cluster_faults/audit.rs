@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portolan_tests::{CLUSTER, eventually};
+use portolan_tests::{CLUSTER, eventually, master_named_by};
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -90,7 +90,7 @@ impl Audit {
     }
 }
 
-/// The shards, if nothing moves, Portolan sees no trouble, and all nodes send clients to the stored masters.
+/// The shards, if nothing moves, Portolan sees no trouble, and clients are sent to the stored masters.
 async fn whole(testbed: &Testbed) -> Result<Vec<Shard>, String> {
     let path = format!("{CLUSTER}/migrations");
     let jobs = testbed.ask("GET", &path, "").await?;
@@ -98,20 +98,9 @@ async fn whole(testbed: &Testbed) -> Result<Vec<Shard>, String> {
 
     let shards = testbed.stored_shards().await?;
     for shard in &shards {
-        let master = testbed.nodes[shard.master].addr();
-        for &writer in &shard.writers {
-            let key = testbed.writers.all[writer].key(0);
-            for node in &testbed.nodes {
-                let reply = node.call(&["GET", &key]).await;
-                let sent_to = match reply.error() {
-                    Some(refusal) => redirection(refusal).unwrap_or(refusal).to_owned(),
-                    None => node.addr(),
-                };
-                if sent_to != master {
-                    let node = node.addr();
-                    return Err(format!("{master} owns {key}, but {node} says {reply:?}"));
-                }
-            }
+        match testbed.is_sharded() {
+            true => nodes_redirect(testbed, shard).await?,
+            false => has_one_master(testbed, shard).await?,
         }
     }
 
@@ -130,6 +119,43 @@ async fn whole(testbed: &Testbed) -> Result<Vec<Shard>, String> {
         trouble["subject"].as_str().unwrap().starts_with("ns/c")
     })?;
     Ok(shards)
+}
+
+async fn nodes_redirect(testbed: &Testbed, shard: &Shard) -> Result<(), String> {
+    let master = testbed.nodes[shard.master].addr();
+    for &writer in &shard.writers {
+        let key = testbed.writers.all[writer].key(0);
+        for node in &testbed.nodes {
+            let reply = node.call(&["GET", &key]).await;
+            let sent_to = match reply.error() {
+                Some(refusal) => redirection(refusal).unwrap_or(refusal).to_owned(),
+                None => node.addr(),
+            };
+            if sent_to != master {
+                let node = node.addr();
+                return Err(format!("{master} owns {key}, but {node} says {reply:?}"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// All members name the master of a replica set, and all other nodes follow it.
+async fn has_one_master(testbed: &Testbed, shard: &Shard) -> Result<(), String> {
+    let master = testbed.nodes[shard.master].addr();
+    let mut named = vec![];
+    for member in testbed.cluster.group.sentinel_addresses() {
+        named.push(master_named_by(&member, "c").await?);
+    }
+    for node in &testbed.nodes {
+        named.push(node.follows().await.unwrap_or_else(|| node.addr()));
+    }
+    match named.iter().all(|addr| *addr == master) {
+        true => Ok(()),
+        false => Err(format!(
+            "{master} is the master, but members and nodes name {named:?}"
+        )),
+    }
 }
 
 /// An error with the first item of a list that is wrong.

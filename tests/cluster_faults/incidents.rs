@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use crate::damage::{Snapshot, cut_log, empty};
 use crate::oracle::{Exposure, LAST_INSTANT_MS, Remains};
 use crate::plan::{Fault, Incident, SHARDS, pick};
-use crate::testbed::{MEMBER_HOSTS, NODE_HOSTS, Shard, Testbed, host_of};
+use crate::testbed::{MEMBER_HOSTS, Shard, Testbed, host_of};
 use crate::writers::{WriteId, now_ms, redirection};
 
 /// Writes go on for so long where some of them must be older than a master's last instant.
@@ -79,9 +79,8 @@ struct Scene<'a> {
 impl<'a> Scene<'a> {
     fn new(testbed: &'a mut Testbed, incident: Incident) -> Self {
         let writers = |shard: &usize| testbed.shards[*shard].writers.len();
-        let migrates = matches!(incident.fault, Fault::Migrate | Fault::MigrateAndRestart);
         // Each shard keeps two writers, so that a fault always meets writes.
-        let index = match migrates && writers(&incident.shard) <= 2 {
+        let index = match incident.fault.migrates() && writers(&incident.shard) <= 2 {
             true => (0..SHARDS).max_by_key(writers).unwrap(),
             false => incident.shard,
         };
@@ -193,12 +192,13 @@ impl<'a> Scene<'a> {
         exposure
     }
 
-    /// Clients still reach a Kvrocks master. They do not reach one of Valkey: it would drop what they wrote
+    /// Clients still reach the master, except in a sharded cluster of Valkey: there it would drop what they wrote
     /// as soon as it meets its successor, so nobody could count that.
     async fn isolate(&mut self) -> Exposure {
         let host = host_of(self.shard.master);
-        let others = MEMBER_HOSTS.chain(NODE_HOSTS).filter(|it| *it != host);
-        let is_reached = self.testbed.flavour == Flavour::Kvrocks;
+        let nodes = (0..self.testbed.nodes.len()).map(host_of);
+        let others = MEMBER_HOSTS.chain(nodes).filter(|it| *it != host);
+        let is_reached = !self.testbed.gossips();
         match is_reached {
             true => self.cut(others.clone()),
             false => self.testbed.network.unplug(host),
@@ -279,7 +279,7 @@ impl<'a> Scene<'a> {
         }
         self.testbed.writers.hurry(&[]);
         self.testbed.replaced(self.index).await;
-        if self.testbed.flavour != Flavour::Kvrocks {
+        if self.testbed.gossips() {
             // See `isolate`: no client may wait at the old master when it returns.
             self.testbed.writers.write_for(Duration::ZERO).await;
         }

@@ -5,7 +5,8 @@
 //! incident ([`incidents`]) the cluster must become whole without an operator, and all writes are read back
 //! ([`audit`]). The [`oracle`] decides about those that are missing.
 //!
-//! Without `PORTOLAN_FAULTS_SECONDS`, one short schedule is played, which has each kind of fault once.
+//! Without `PORTOLAN_FAULTS_SECONDS`, one short schedule is played, which has each kind of fault at most once. With
+//! it, each test takes half of that time, and two run at once.
 
 #![allow(
     clippy::expect_used,
@@ -27,6 +28,7 @@ use std::env;
 use std::time::{Duration, Instant};
 
 use plan::{Fault, Schedule};
+use portolan_engine::ClusterMode;
 use portolan_tests::{Flavour, lacks_kvrocks};
 use tally::Tally;
 use testbed::Testbed;
@@ -40,34 +42,50 @@ async fn kvrocks_keeps_what_it_acknowledged_or_an_event_counts_it() {
     if lacks_kvrocks() {
         return;
     }
-    run(Flavour::Kvrocks).await;
+    run(Flavour::Kvrocks, ClusterMode::Sharded).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn valkey_keeps_what_it_acknowledged_or_an_event_counts_it() {
-    run(Flavour::Valkey9).await;
+    run(Flavour::Valkey9, ClusterMode::Sharded).await;
 }
 
-async fn run(flavour: Flavour) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_replica_set_of_kvrocks_keeps_what_it_acknowledged_or_an_event_counts_it() {
+    if lacks_kvrocks() {
+        return;
+    }
+    run(Flavour::Kvrocks, ClusterMode::ReplicaSet).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_replica_set_of_valkey_keeps_what_it_acknowledged_or_an_event_counts_it() {
+    run(Flavour::Valkey9, ClusterMode::ReplicaSet).await;
+}
+
+async fn run(flavour: Flavour, mode: ClusterMode) {
     let seed = number_in("PORTOLAN_FAULTS_SEED");
     let mut tally = Tally::default();
     if let Some(seconds) = number_in("PORTOLAN_FAULTS_SECONDS") {
-        let end = Instant::now() + Duration::from_secs(seconds);
+        let end = Instant::now() + Duration::from_secs(seconds) / 2;
         let first = seed.unwrap_or(now_ms() / 1_000 % 1_000_000);
         for seed in first.. {
-            play(flavour, Schedule::long(seed), Some(end), &mut tally).await;
+            play(flavour, Schedule::long(seed, mode), Some(end), &mut tally).await;
             if Instant::now() >= end {
                 break;
             }
         }
     } else {
-        let schedule = Schedule::short(seed.unwrap_or(SHORT_SEED));
+        let schedule = Schedule::short(seed.unwrap_or(SHORT_SEED), mode);
         play(flavour, schedule, None, &mut tally).await;
-        assert!(tally.faults.keys().eq(&Fault::ALL), "{tally}");
+        assert!(
+            tally.faults.keys().eq(Fault::of_short_schedule(mode)),
+            "{tally}"
+        );
         assert!(tally.leader_deaths > 0, "{tally}");
         assert!(tally.counted > 0, "no count was put to the test: {tally}");
     }
-    eprintln!("{flavour}: {tally}");
+    eprintln!("{flavour}, {mode}: {tally}");
 }
 
 /// Plays a schedule, or as much of it as begins before `end`.

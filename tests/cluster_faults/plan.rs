@@ -2,9 +2,10 @@
 
 use std::fmt;
 
+use portolan_engine::ClusterMode;
 use portolan_tests::Rng;
 
-/// The shards of the cluster.
+/// The shards of a sharded cluster.
 pub(crate) const SHARDS: usize = 3;
 
 /// What happens to a shard.
@@ -41,7 +42,7 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 14] = [
+    const ALL: [Self; 14] = [
         Self::Kill,
         Self::Restart,
         Self::RestartEmpty,
@@ -61,6 +62,29 @@ impl Fault {
     /// Those in which the leader may die. A master that returns with less is not among them: only a leader
     /// can keep its replicas from copying it.
     const WITH_LEADER: [Self; 3] = [Self::Kill, Self::Failover, Self::Migrate];
+
+    /// Those of a short schedule. A replica set gets the ones that change roles, where it differs from a shard.
+    pub(crate) fn of_short_schedule(mode: ClusterMode) -> &'static [Self] {
+        match mode {
+            ClusterMode::Sharded => &Self::ALL,
+            ClusterMode::ReplicaSet => &[
+                Self::Kill,
+                Self::RestartFromSnapshot,
+                Self::RestartReplica,
+                Self::CutReplicasAndKill,
+                Self::Failover,
+            ],
+        }
+    }
+
+    pub(crate) fn migrates(self) -> bool {
+        matches!(self, Self::Migrate | Self::MigrateAndRestart)
+    }
+
+    fn possible(faults: &[Self], mode: ClusterMode) -> Vec<Self> {
+        let is_possible = |fault: &Self| mode.is_sharded() || !fault.migrates();
+        faults.iter().copied().filter(is_possible).collect()
+    }
 }
 
 /// One fault, from its beginning until it is taken back.
@@ -80,34 +104,51 @@ pub(crate) struct Incident {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Schedule {
     pub(crate) seed: u64,
+    pub(crate) mode: ClusterMode,
     is_long: bool,
     pub(crate) incidents: Vec<Incident>,
 }
 
 impl Schedule {
     /// Each fault once, none of them long. The leader dies in one.
-    pub(crate) fn short(seed: u64) -> Self {
+    pub(crate) fn short(seed: u64, mode: ClusterMode) -> Self {
         let mut rng = Rng::new(seed);
-        let fatal = pick(&mut rng, &Fault::WITH_LEADER);
-        let faults = Fault::ALL.map(|fault| (fault, fault == fatal));
-        Self::shuffled(seed, false, faults.into(), rng)
+        let fatal = pick(&mut rng, &Fault::possible(&Fault::WITH_LEADER, mode));
+        let faults = Fault::of_short_schedule(mode).iter();
+        let faults = faults.map(|&fault| (fault, fault == fatal));
+        Self::shuffled(seed, mode, false, faults.collect(), rng)
     }
 
     /// Each fault twice, and once more with the leader's death where that is possible.
-    pub(crate) fn long(seed: u64) -> Self {
-        let plain = Fault::ALL.repeat(2).into_iter().map(|fault| (fault, false));
-        let fatal = Fault::WITH_LEADER.map(|fault| (fault, true));
-        Self::shuffled(seed, true, plain.chain(fatal).collect(), Rng::new(seed))
+    pub(crate) fn long(seed: u64, mode: ClusterMode) -> Self {
+        let plain = Fault::possible(&Fault::ALL, mode).repeat(2);
+        let plain = plain.into_iter().map(|fault| (fault, false));
+        let fatal = Fault::possible(&Fault::WITH_LEADER, mode);
+        let fatal = fatal.into_iter().map(|fault| (fault, true));
+        Self::shuffled(
+            seed,
+            mode,
+            true,
+            plain.chain(fatal).collect(),
+            Rng::new(seed),
+        )
     }
 
-    fn shuffled(seed: u64, is_long: bool, mut faults: Vec<(Fault, bool)>, mut rng: Rng) -> Self {
+    fn shuffled(
+        seed: u64,
+        mode: ClusterMode,
+        is_long: bool,
+        mut faults: Vec<(Fault, bool)>,
+        mut rng: Rng,
+    ) -> Self {
+        let shards = if mode.is_sharded() { SHARDS } else { 1 };
         let mut incidents = vec![];
         while !faults.is_empty() {
             let (fault, kills_leader) = faults.swap_remove(index(&mut rng, faults.len()));
             let may_last = is_long && matches!(fault, Fault::Hang | Fault::Isolate);
             incidents.push(Incident {
                 fault,
-                shard: index(&mut rng, SHARDS),
+                shard: index(&mut rng, shards),
                 is_long: may_last && rng.below(2) == 0,
                 kills_leader,
                 details: rng.below(u64::MAX),
@@ -115,6 +156,7 @@ impl Schedule {
         }
         Self {
             seed,
+            mode,
             is_long,
             incidents,
         }
@@ -150,6 +192,7 @@ pub(crate) fn pick<T: Copy>(rng: &mut Rng, choices: &[T]) -> T {
     choices[index(rng, choices.len())]
 }
 
-fn index(rng: &mut Rng, length: usize) -> usize {
+/// An index into a list of this length.
+pub(crate) fn index(rng: &mut Rng, length: usize) -> usize {
     rng.below(length as u64) as usize
 }

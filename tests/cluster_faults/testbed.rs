@@ -11,12 +11,14 @@ use portolan_tests::{
 use serde_json::{Value, json};
 
 use crate::oracle::Event;
-use crate::plan::{SHARDS, Schedule};
-use crate::writers::{Writers, now_ms};
+use crate::plan::Schedule;
+use crate::writers::{Seeds, Writers, now_ms};
 
 pub(crate) const MEMBER_HOSTS: Range<u8> = 0..3;
 /// Two nodes for each shard, and a second replica for the first.
-pub(crate) const NODE_HOSTS: Range<u8> = 3..10;
+const NODE_HOSTS: Range<u8> = 3..10;
+/// A master and two replicas.
+const REPLICA_SET_HOSTS: Range<u8> = 3..6;
 
 /// Quick probes, so that more incidents fit into a run.
 const CONFIG: &str = "[shards]\nprobe_interval_ms = 250\nprobe_timeout_ms = 500\n";
@@ -50,28 +52,33 @@ pub(crate) struct Testbed {
 
 impl Testbed {
     pub(crate) async fn start(flavour: Flavour, schedule: Schedule) -> Self {
-        let network = Arc::new(Network::new(NODE_HOSTS.end));
-        let mut options = RedisOptions::new(flavour);
-        options.node_timeout_ms = NODE_TIMEOUT_MS;
-        // An old master finds its way back differently with each; odd seeds have the server's default.
-        if flavour == Flavour::Kvrocks && schedule.seed.is_multiple_of(2) {
-            options = options.with("use-rsid-psync", "yes");
-        }
-        let nodes = RedisServer::start_on(&network, NODE_HOSTS, &options).await;
+        let is_sharded = schedule.mode.is_sharded();
+        let hosts = if is_sharded {
+            NODE_HOSTS
+        } else {
+            REPLICA_SET_HOSTS
+        };
+        let network = Arc::new(Network::new(hosts.end));
+        let nodes = RedisServer::start_on(&network, hosts, &options(flavour, &schedule)).await;
         let setup = Setup {
             config: CONFIG.to_owned(),
             network: Some(Arc::clone(&network)),
+            sentinel: !is_sharded,
             ..Setup::default()
         };
-        let cluster = ManagedCluster::create(setup, &nodes[..2 * SHARDS], 2).await;
+        let (spare, pairs) = nodes.split_last().unwrap();
+        let cluster = ManagedCluster::create(setup, pairs, 2).await;
         let path = format!("{CLUSTER}/shards/0/nodes");
-        let spare = json!({"addr": nodes[2 * SHARDS].addr()});
+        let spare = json!({"addr": spare.addr()});
         let added = cluster.client().post(&path, &spare).await;
         assert_eq!(added.status, 201, "{}", added.complaint());
-        let addrs: Vec<String> = nodes.iter().map(RedisServer::addr).collect();
+        let seeds = match is_sharded {
+            true => Seeds::Nodes(nodes.iter().map(RedisServer::addr).collect()),
+            false => Seeds::Sentinels(cluster.group.sentinel_addresses()),
+        };
         Self {
             flavour,
-            writers: Writers::start(&addrs, schedule.seed),
+            writers: Writers::start(&seeds, schedule.seed),
             cluster,
             nodes,
             network,
@@ -81,6 +88,15 @@ impl Testbed {
             started_ms: now_ms(),
             notes: vec![],
         }
+    }
+
+    pub(crate) fn is_sharded(&self) -> bool {
+        self.schedule.mode.is_sharded()
+    }
+
+    /// Whether the nodes tell one another who the master is.
+    pub(crate) fn gossips(&self) -> bool {
+        self.is_sharded() && self.flavour != Flavour::Kvrocks
     }
 
     /// Prints a step of the test, and keeps it for the report of a failure.
@@ -126,6 +142,9 @@ impl Testbed {
             nodes.map(|node| index(node).unwrap()).collect()
         };
         let owns = |slot: u16| {
+            if !self.is_sharded() {
+                return true;
+            }
             let mut ranges = stored["slot_ranges"].as_array().unwrap().iter();
             ranges.any(|range| {
                 let range = range.as_str().unwrap();
@@ -207,6 +226,23 @@ impl Drop for Testbed {
             Err(error) => eprintln!("{report}\ncannot keep the logs: {error}"),
         }
     }
+}
+
+fn options(flavour: Flavour, schedule: &Schedule) -> RedisOptions {
+    let is_kvrocks = flavour == Flavour::Kvrocks;
+    // A node without a file forgets its role. In each seed, one of the two kinds of server has one.
+    let has_file = (schedule.seed / 2).is_multiple_of(2) == is_kvrocks;
+    let mut options = match (schedule.mode.is_sharded(), has_file) {
+        (true, _) => RedisOptions::new(flavour),
+        (false, true) => RedisOptions::standalone(flavour).with_config_file(),
+        (false, false) => RedisOptions::standalone(flavour),
+    };
+    options.node_timeout_ms = NODE_TIMEOUT_MS;
+    // An old master finds its way back differently with each; odd seeds have the server's default.
+    if is_kvrocks && schedule.seed.is_multiple_of(2) {
+        options = options.with("use-rsid-psync", "yes");
+    }
+    options
 }
 
 /// The host of the node with this index.

@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use portolan_tests::{Resp, RespClient, Rng, eventually, hash_slot};
+use portolan_tests::{Resp, RespClient, Rng, eventually, hash_slot, master_named_by};
 use tokio::sync::{RwLock, RwLockWriteGuard};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::plan::pick;
+use crate::plan::{SHARDS, index};
 
 pub(crate) const WRITERS: usize = 12;
 
@@ -80,6 +80,47 @@ pub(crate) struct Writer {
     history: Mutex<History>,
 }
 
+/// The addresses that writers are configured with.
+#[derive(Debug, Clone)]
+pub(crate) enum Seeds {
+    /// The nodes of a sharded cluster.
+    Nodes(Vec<String>),
+    /// The members, which name the master of a replica set.
+    Sentinels(Vec<String>),
+}
+
+impl Seeds {
+    /// Where a writer goes at first, and after a write without a reply.
+    async fn any(&self, rng: &mut Rng) -> Route {
+        match self {
+            Self::Nodes(nodes) => Route::to(&nodes[index(rng, nodes.len())], false),
+            Self::Sentinels(members) => loop {
+                match master_named_by(&members[index(rng, members.len())], "c").await {
+                    Ok(master) => return Route::to(&master, false),
+                    Err(_) => sleep(BACKOFF).await,
+                }
+            },
+        }
+    }
+
+    /// Where it goes after `node` has refused a write, and a pause.
+    async fn after_refusal(&self, node: &str, refusal: &str, rng: &mut Rng) -> Route {
+        if let Self::Nodes(nodes) = self
+            && let Some(target) = redirection(refusal)
+            && nodes.iter().any(|node| node == target)
+        {
+            sleep(HURRIED).await;
+            return Route::to(target, refusal.starts_with("ASK "));
+        }
+        sleep(BACKOFF).await;
+        match self {
+            // Half of the time it insists, and meets a node in its first instant.
+            Self::Nodes(_) if rng.below(2) == 0 => Route::to(node, false),
+            _ => self.any(rng).await,
+        }
+    }
+}
+
 /// All writers. Dropping it stops them.
 #[derive(Debug)]
 pub(crate) struct Writers {
@@ -90,13 +131,17 @@ pub(crate) struct Writers {
 }
 
 impl Writers {
-    pub(crate) fn start(nodes: &[String], seed: u64) -> Self {
-        let all: Vec<_> = (0..WRITERS).map(Writer::new).map(Arc::new).collect();
+    pub(crate) fn start(seeds: &Seeds, seed: u64) -> Self {
+        let count = match seeds {
+            Seeds::Nodes(_) => WRITERS,
+            Seeds::Sentinels(_) => WRITERS / SHARDS,
+        };
+        let all: Vec<_> = (0..count).map(Writer::new).map(Arc::new).collect();
         let gate = Arc::new(RwLock::new(()));
         let mut tasks = JoinSet::new();
         for writer in &all {
             let rng = Rng::new(seed.wrapping_add(writer.index as u64));
-            tasks.spawn(Arc::clone(writer).run(nodes.to_vec(), Arc::clone(&gate), rng));
+            tasks.spawn(Arc::clone(writer).run(seeds.clone(), Arc::clone(&gate), rng));
         }
         Self {
             all,
@@ -223,48 +268,49 @@ impl Writer {
         Ok(keys.iter().map(|key| (self.index, number(key))).collect())
     }
 
-    async fn run(self: Arc<Self>, nodes: Vec<String>, gate: Arc<RwLock<()>>, mut rng: Rng) {
-        let nodes: Vec<&str> = nodes.iter().map(String::as_str).collect();
-        let mut route = Route::to(nodes[0], false);
+    async fn run(self: Arc<Self>, seeds: Seeds, gate: Arc<RwLock<()>>, mut rng: Rng) {
+        let mut route = seeds.any(&mut rng).await;
         let mut number = 0;
         loop {
-            let pause = {
-                let _under_way = gate.read().await;
-                self.history().sent = number + 1;
-                let outcome = route.set(&self.key(number)).await;
-                let mut history = self.history();
-                match outcome {
-                    Outcome::Acknowledged { at_ms } => {
-                        let (id, node) = ((self.index, number), route.node.clone());
-                        history.acks.push(Ack { id, node, at_ms });
-                        number += 1;
-                        match self.is_hurried.load(Ordering::Relaxed) {
-                            true => HURRIED,
-                            false => CALM,
-                        }
-                    }
-                    Outcome::Unanswered => {
-                        history.unanswered += 1;
-                        number += 1;
-                        route = Route::to(pick(&mut rng, &nodes), false);
-                        BACKOFF
-                    }
-                    Outcome::Refused(refusal) => {
-                        history.last_refusal = format!("{}: {refusal}", route.node);
-                        let (node, pause) =
-                            match redirection(&refusal).filter(|it| nodes.contains(it)) {
-                                Some(node) => (node, HURRIED),
-                                // Half of the time it insists, and meets a node in its first instant.
-                                None if rng.below(2) == 0 => (route.node.as_str(), BACKOFF),
-                                None => (pick(&mut rng, &nodes), BACKOFF),
-                            };
-                        route = Route::to(node, refusal.starts_with("ASK "));
-                        pause
-                    }
+            let under_way = gate.read().await;
+            let outcome = self.attempt(&mut route, number).await;
+            drop(under_way);
+            match outcome {
+                Outcome::Acknowledged { .. } => {
+                    number += 1;
+                    let is_hurried = self.is_hurried.load(Ordering::Relaxed);
+                    sleep(if is_hurried { HURRIED } else { CALM }).await;
                 }
-            };
-            sleep(pause).await;
+                Outcome::Unanswered => {
+                    number += 1;
+                    // The connection closes before the pause.
+                    drop(route);
+                    sleep(BACKOFF).await;
+                    route = seeds.any(&mut rng).await;
+                }
+                Outcome::Refused(refusal) => {
+                    route = seeds.after_refusal(&route.node, &refusal, &mut rng).await;
+                }
+            }
         }
+    }
+
+    /// Sends one write, and notes its outcome.
+    async fn attempt(&self, route: &mut Route, number: usize) -> Outcome {
+        self.history().sent = number + 1;
+        let outcome = route.set(&self.key(number)).await;
+        let mut history = self.history();
+        match &outcome {
+            &Outcome::Acknowledged { at_ms } => {
+                let (id, node) = ((self.index, number), route.node.clone());
+                history.acks.push(Ack { id, node, at_ms });
+            }
+            Outcome::Unanswered => history.unanswered += 1,
+            Outcome::Refused(refusal) => {
+                history.last_refusal = format!("{}: {refusal}", route.node)
+            }
+        }
+        outcome
     }
 }
 
