@@ -38,6 +38,7 @@ mod report;
 mod restart;
 mod rounds;
 mod secure;
+mod sentinel;
 mod signed;
 mod steal;
 mod steer;
@@ -95,7 +96,7 @@ struct Arguments {
         long, value_delimiter = ',',
         default_values = [
             "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query", "plugin", "watch",
-            "growth", "isp", "verify", "lines", "everyday", "idle",
+            "growth", "isp", "verify", "lines", "everyday", "idle", "sentinel",
         ],
     )]
     operations: Vec<Operation>,
@@ -248,6 +249,9 @@ async fn main() {
     }
     if arguments.operations.contains(&Operation::Idle) {
         others.extend(idle::measure(&directory).await);
+    }
+    if arguments.operations.contains(&Operation::Sentinel) {
+        others.extend(sentinel::measure(&directory, arguments.quick).await);
     }
     if arguments.operations.contains(&Operation::Pause) {
         others.push(pauses::measure(&directory, &arguments).await);

@@ -60,6 +60,8 @@ pub(crate) enum Operation {
     Everyday,
     /// The size of the program, and a member that does nothing.
     Idle,
+    /// Replica sets: failover beside Sentinel, a rolling restart, and many sets and subscribers.
+    Sentinel,
     /// Members stand still for moments, for an hour. Only on request.
     Pause,
 }
