@@ -6,7 +6,7 @@ use clap::{Arg, Command};
 use portolan::cli::{parse, tree};
 
 /// Words that end in s and are no plurals.
-const SINGULAR: [&str; 4] = ["dns", "external-dns", "status", "tls"];
+const SINGULAR: [&str; 5] = ["dns", "external-dns", "set-tls", "status", "tls"];
 /// Other words for `list`, `show`, `set` and `delete`.
 const SYNONYMS: &str = "ls get describe view put update edit change remove rm del revoke destroy";
 
