@@ -11,11 +11,13 @@ RUNNER    := $(shell MAKEFLAGS= cargo nextest --version >/dev/null 2>&1 && echo 
 # The commit that `make upgrade-test` upgrades from.
 LAST_RELEASE := aca07ea
 # The suites whose clients are not written in Rust.
-SUITES    := console api clients gateways monitoring
+SUITES    := console api clients gateways monitoring sentinel
 # A daemon compiles plugins at the lowest priority. Beside tests at the usual one, that would get next to no processor.
 TESTING   := nice -n 12
 # One suite runs at a time. Its browser or its compilers must not hold up the daemons of other tests.
 SUITE     := flock --close target/suite.lock nice -n 14 tests/suite.sh
+# Runs a command in a network that has only loopback.
+OWN_NETWORK := unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' -
 # The test programs that mostly wait for daemons and servers. Without `command`, the daemon is not built, and cargo
 # builds most dependencies once more.
 WAITING   := command blackbox cluster_faults faults
@@ -30,7 +32,7 @@ export PROPTEST_RNG_SEED ?= 1
 test: export PORTOLAN_FAULTS_SEED ?= $(PROPTEST_RNG_SEED)
 
 .PHONY: $(SUITES) program daemon screenshots openapi package package-test upgrade-test install-test
-.PHONY: go-plugins check touched-tests rust-tests both-runs other-programs python-packages client-tools
+.PHONY: go-plugins check touched-tests rust-tests both-runs other-programs python-packages client-tools sentinel-clients
 .PHONY: run test conformance examples wit fuzz doc sdk fixtures simulate faults bench gate lint format licences linters plugins guests targets packages powerdns valkey fmt clean
 
 ## Build everything and start a group of one on 127.0.0.1:8420, its data in ./portolan-data, that also
@@ -90,8 +92,14 @@ clients: client-tools
 client-tools: packages
 	tests/clients/setup.sh
 
+## The Sentinel port with real clients, and beside a real Sentinel, in a network of its own.
+sentinel: daemon sentinel-clients
+	$(SUITE) sentinel $(OWN_NETWORK)
+sentinel-clients: packages target/sentinel-tools/package-lock.json
+	tests/python.sh tests/sentinel
+
 console: target/console-tools/package-lock.json
-target/console-tools/package-lock.json: tests/console/package.json
+target/%-tools/package-lock.json: tests/%/package.json
 	mkdir -p $(@D) && cp $< $(@D)
 	npm install --silent --no-audit --no-fund --ignore-scripts --prefix $(@D) && touch $@
 
@@ -101,7 +109,7 @@ screenshots: console
 
 ## The API against its description, in a network of its own: `SCHEMATHESIS='--max-examples 100' make api` fuzzes more.
 api: daemon
-	$(SUITE) api unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' -
+	$(SUITE) api $(OWN_NETWORK)
 
 ## The packages under a real systemd, and the commands of the manifests. Needs root, so only the gate includes it.
 package-test: daemon
@@ -147,7 +155,7 @@ wit: packages
 ## is kept in the corpus, target/fuzz, and fails every later run. Needs a C++ compiler.
 fuzz:
 	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/fuzz/rustc.sh cargo build --workspace --bin fuzz --features portolan-fuzz/libfuzzer
-	@for target in $(or $(TARGETS),manifest component url dns dyndns json text zone import time state lines networks form search index proxy); do echo "$$target"; \
+	@for target in $(or $(TARGETS),manifest component url dns dyndns json text zone import time state lines networks form search index proxy sentinel); do echo "$$target"; \
 	  target/debug/fuzz target/fuzz/$$target -artifact_prefix=target/fuzz/$$target/ -verbosity=0 -print_funcs=0 \
 	    -print_final_stats=1 -timeout=10 -max_total_time=$(or $(SECONDS),60) || exit; done
 ifeq ($(TARGETS),)
@@ -174,7 +182,8 @@ simulate:
 ## Seeded faults, ten minutes for each part; `make test` has short runs. In `PART=group`, members die, stand still,
 ## lose their disks, hear one another badly or not at all, and users hang up or fill the store.
 ## In `PART=clusters`, nodes of Kvrocks and Valkey die, return with less
-## data or are cut off, while shards fail over and slots move. `SECONDS=3600` goes on for an hour, `SEED=7` replays.
+## data or are cut off, while shards and replica sets fail over and slots move.
+## `SECONDS=3600` goes on for an hour, `SEED=7` replays.
 faults: export PORTOLAN_FAULTS_SECONDS := $(or $(SECONDS),600)
 faults: export PORTOLAN_FAULTS_SEED := $(SEED)
 faults: $(if $(filter group,$(PART)),,packages plugins)
@@ -184,13 +193,13 @@ ifneq ($(PART),clusters)
 	cargo test --workspace --test command --test faults -- --nocapture whatever_happens
 endif
 ifneq ($(PART),group)
-	cargo test --workspace --test command --test cluster_faults -- --nocapture
+	cargo test --workspace --test command --test cluster_faults -- --nocapture --test-threads 2
 	@tests/setup.sh skipped
 endif
 
 ## Compare with etcd and others in the same run: goals.md, growth.svg and etcd.json in target/bench. `BENCH=steer,idle`
 ## measures these parts alone: write, read, secure, probe, steer, move, vendor, large, query, plugin, watch, growth,
-## isp (needs root), verify, lines, everyday or idle. `BENCH=pause` takes an hour, and runs only on request.
+## isp (needs root), verify, lines, sentinel, everyday or idle. `BENCH=pause` takes an hour, and runs only on request.
 bench: packages guests
 	@tests/setup.sh bench
 	cargo build --release --workspace --bin portolan --bin bench

@@ -8,6 +8,7 @@ mod forms;
 mod networks;
 mod plugin_index;
 mod search;
+mod sentinel;
 mod state_files;
 mod times;
 mod zone_files;
@@ -37,7 +38,12 @@ pub struct Target {
 }
 
 /// All of them.
-pub static TARGETS: [Target; 17] = [
+pub static TARGETS: [Target; 18] = [
+    Target {
+        name: "sentinel",
+        check: sentinel::command,
+        seeds: || sentinel::COMMANDS.map(Into::into).into(),
+    },
     Target {
         name: "proxy",
         check: proxy,

@@ -16,6 +16,7 @@ use portolan_line_data::DownloadOptions;
 use portolan_nameserver::Options as NameserverOptions;
 use portolan_plugins::TrustMode;
 use portolan_sandbox::{PublicKey, SandboxOptions};
+use portolan_sentinel::{SentinelOptionError, SentinelOptions};
 use portolan_shards::ShardsOptions;
 use portolan_steering::{SteeringOptions, VerifyOptions};
 use portolan_tls::TlsFiles;
@@ -79,6 +80,8 @@ pub struct Config {
     pub sandbox: SandboxOptions,
     /// The supervision of sharded clusters.
     pub shards: ShardsOptions,
+    /// The port for clients of Redis Sentinel.
+    pub sentinel: SentinelOptions,
     /// The secret that other DNS nodes must send to this one.
     pub contract: ContractOptions,
     /// DNS steering.
@@ -123,6 +126,7 @@ impl Default for Config {
             key: KeyOptions::default(),
             sandbox: SandboxOptions::default(),
             shards: ShardsOptions::default(),
+            sentinel: SentinelOptions::default(),
             contract: ContractOptions::default(),
             steering: SteeringOptions::default(),
             verify: VerifyOptions::default(),
@@ -162,6 +166,10 @@ impl Config {
             return Err(ConfigError::NobodySigns);
         }
         self.verify.check().map_err(ConfigError::VerifyZero)?;
+        self.sentinel.check()?;
+        if let Some(address) = &self.sentinel.advertise {
+            check_address(address).map_err(ConfigError::address("sentinel.advertise"))?;
+        }
         self.trace.url()?;
         telemetry::filter(&self.log.level).map_err(|error| ConfigError::LogLevel {
             level: self.log.level.clone(),
@@ -207,7 +215,12 @@ impl Config {
 
     /// Whether the listener serves plain HTTP: nobody else can listen, or the operator allows it.
     pub(crate) fn is_open(&self) -> bool {
-        self.insecure || self.listen.ip().to_canonical().is_loopback()
+        self.is_open_at(self.listen)
+    }
+
+    /// Whether a listener at this address may speak in clear.
+    pub(crate) fn is_open_at(&self, listen: SocketAddr) -> bool {
+        self.insecure || listen.ip().to_canonical().is_loopback()
     }
 
     /// Whether every client without credentials is an administrator, whether it speaks TLS or not. Only such a
@@ -216,11 +229,17 @@ impl Config {
         self.is_open() && !self.access.required
     }
 
-    /// The member's certificates, still empty, with the names at which clients reach this listener.
+    /// The member's certificates, still empty, with the names at which clients reach its listeners.
     pub(crate) fn certificates(&self) -> Result<Tls, ConfigError> {
-        let listener = Some(self.listen.ip()).filter(|ip| !ip.is_unspecified());
-        let hosts = self.host_names()?;
-        let names = listener.iter().map(ToString::to_string);
+        let mut listeners = vec![self.listen.ip()];
+        listeners.extend(self.sentinel.listen.map(|it| it.ip()));
+        listeners.retain(|ip| !ip.is_unspecified());
+        listeners.dedup();
+        let mut hosts = self.host_names()?;
+        if let Some(address) = &self.sentinel.advertise {
+            hosts.push(address.parse().map_err(ConfigError::Host)?);
+        }
+        let names = listeners.iter().map(ToString::to_string);
         let names = names.chain(hosts.iter().map(HostName::host));
         Ok(Tls::new(TlsOptions {
             insecure: self.insecure,
@@ -341,6 +360,9 @@ pub enum ConfigError {
     /// Ids start at 1.
     #[error("id = 0 is not a member id; they start at 1")]
     IdZero,
+    /// An option of `[sentinel]` is wrong.
+    #[error(transparent)]
+    Sentinel(#[from] SentinelOptionError),
     /// An option of `[trace]` is wrong.
     #[error(transparent)]
     Trace(#[from] ExportError),

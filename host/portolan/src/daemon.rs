@@ -2,6 +2,7 @@
 
 mod descriptors;
 mod error;
+mod sentinel;
 mod transfer_keys;
 
 use std::io::{Write as _, stderr};
@@ -38,6 +39,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 pub use self::error::DaemonError;
+use self::sentinel::SentinelPort;
 use crate::cli::COMMIT;
 use crate::cluster_nodes::ClusterNodes;
 use crate::config::Config;
@@ -108,6 +110,11 @@ impl Daemon {
         let certificates = Certificates::open(tls.clone(), config.tls.clone())?;
         let certificates = Arc::new(certificates);
         let handshakes = config.access.limits.handshakes;
+        let sentinel = SentinelPort::new(&config, Arc::clone(&certificates));
+        let http_connections = match config.sentinel.listen {
+            Some(_) => descriptors::http_connections_beside_sentinel,
+            None => descriptors::http_connections,
+        };
         let mut shutdown = pin!(shutdown);
         let door = StartupGate::new();
         let stop = CancellationToken::new();
@@ -117,7 +124,7 @@ impl Daemon {
             listener,
             door.clone(),
             Security::new(is_open, Arc::clone(&certificates), handshakes),
-            descriptors::http_connections,
+            http_connections,
             stop.clone().cancelled_owned(),
         );
         parts.spawn_on(serving, &store);
@@ -131,6 +138,7 @@ impl Daemon {
         let member = state.member.clone();
         let access = Arc::clone(&state.access);
         let dns = nameserver.as_ref().map(Nameserver::address);
+        let _sentinel_runtime = sentinel.start(&state, &mut parts, &stop)?;
         parts.spawn(Arc::clone(&access).run(stop.clone()));
         parts.spawn_on(Arc::clone(&state.kv).run(stop.clone()), &store);
         parts.spawn(Arc::clone(&state.steering).run(stop.clone()));

@@ -27,7 +27,7 @@ use crate::source::Source;
 pub(crate) const CONFIG_VARIABLE: &str = "PORTOLAN_CONFIG";
 
 /// Variables that set no option: the one that names the configuration file, and those of the client commands.
-const NOT_OPTIONS: [&str; 10] = [
+const NOT_OPTIONS: [&str; 11] = [
     CONFIG_VARIABLE,
     SERVER_VARIABLE,
     CONTEXT_VARIABLE,
@@ -36,6 +36,7 @@ const NOT_OPTIONS: [&str; 10] = [
     TOKEN_FILE_VARIABLE,
     TOKEN_IN_CLEAR_VARIABLE,
     PASSWORD_VARIABLE,
+    portolan_commands::SENTINEL_PASSWORD_VARIABLE,
     portolan_commands::INDEX_VARIABLE,
     portolan_commands::INDEX_KEY_VARIABLE,
 ];

@@ -34,6 +34,9 @@ pub struct Options {
     /// The address to answer DNS queries on, over UDP and TCP [default: none]
     #[arg(long, value_name = "IP:PORT")]
     pub dns_listen: Option<SocketAddr>,
+    /// The address to answer clients of Redis Sentinel on [default: none]
+    #[arg(long, value_name = "IP:PORT")]
+    pub sentinel_listen: Option<SocketAddr>,
     /// The line of this member's network, such as CT; its health checks then decide for that line [default: none]
     #[arg(long, value_name = "LINE")]
     pub line: Option<String>,
@@ -75,7 +78,8 @@ impl Options {
     /// The flags that were given.
     pub fn flags(&self) -> Vec<Flag> {
         let path = |path: &PathBuf| path.to_string_lossy().into_owned();
-        let [listen, dns_listen] = [self.listen, self.dns_listen].map(|it| Some(it?.to_string()));
+        let [listen, dns_listen, sentinel_listen] =
+            [self.listen, self.dns_listen, self.sentinel_listen].map(|it| Some(it?.to_string()));
         let join = (!self.join.is_empty()).then(|| self.join.clone());
         let format = self.log_format.and_then(|it| it.to_possible_value());
         let format = format.as_ref().map(|it| it.get_name());
@@ -86,6 +90,7 @@ impl Options {
             flag("id", "--id", self.id),
             flag("plugins", "--plugins", self.plugins.as_ref().map(path)),
             flag("dns.listen", "--dns-listen", dns_listen),
+            flag("sentinel.listen", "--sentinel-listen", sentinel_listen),
             flag("steering.line", "--line", self.line.clone()),
             flag("join", "--join", join),
             flag("standby", "--standby", self.standby.then_some(true)),

@@ -6,7 +6,7 @@
 use std::io;
 use std::thread::available_parallelism;
 
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::allocator::release_free_memory;
 
@@ -23,6 +23,31 @@ pub fn store(threads: usize) -> io::Result<Runtime> {
 /// Starts the threads of all other work, one for each core.
 pub fn work() -> io::Result<Runtime> {
     start("work", cores())
+}
+
+/// The thread of Sentinel's clients. Thousands of them wake at a failover, and must not delay it.
+pub(crate) struct SentinelRuntime {
+    pub(crate) handle: Handle,
+    runtime: Option<Runtime>,
+}
+
+impl SentinelRuntime {
+    pub(crate) fn start() -> io::Result<Self> {
+        let runtime = start("sentinel", 1)?;
+        Ok(Self {
+            handle: runtime.handle().clone(),
+            runtime: Some(runtime),
+        })
+    }
+}
+
+impl Drop for SentinelRuntime {
+    fn drop(&mut self) {
+        // Its owner is a task, which must not wait for a thread.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
 }
 
 fn cores() -> usize {

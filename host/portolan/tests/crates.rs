@@ -16,13 +16,13 @@ use serde_json::Value;
 /// The crates under `host`, from the top down. A crate may import those that come after it.
 const CRATES: &str = "
     portolan
-    cli/apply cli/state-files cli/authoring cli/commands cli/gateways cli/session
-    api/http api/client api/types api/desired api/console api/listener
+    cli/apply cli/state-files cli/authoring cli/commands cli/maintenance cli/gateways cli/session
+    api/http api/client api/types api/desired api/console api/sentinel api/listener
     status/search status/troubles status/alerts
     dns/zone-files
     dns/adoption dns/cocoa dns/cocoa-wire dns/steering dns/policies dns/connections dns/changes dns/records dns/steering-store
     dns/proposals dns/lines dns/verify dns/health dns/survivor dns/nameserver dns/dnssec dns/line-data dns/networks dns/model
-    clusters/shards clusters/engine
+    clusters/shards clusters/model clusters/engine
     wasm/included wasm/index wasm/trust wasm/sandbox
     group/kv group/access group/backup group/keyring group/consensus group/store group/transport
     wire/rdata wire/tsig wire/credentials

@@ -1,6 +1,6 @@
 //! How the file descriptors of the process are shared.
 //!
-//! Others decide how many connections they open to the two listeners. Those get a share each, and the rest stays for
+//! Others decide how many connections they open to the listeners. Those get a share each, and the rest stays for
 //! the log and the checkpoints, and for calls to members, nodes and providers.
 
 use nix::sys::resource::{Resource, getrlimit};
@@ -12,6 +12,16 @@ const LEFT: usize = 512;
 pub(super) fn http_connections() -> usize {
     let files = open_files();
     files - (files / 4).max(LEFT.min(files / 2))
+}
+
+/// The same on a member with a Sentinel port, which gets the rest of that share.
+pub(super) fn http_connections_beside_sentinel() -> usize {
+    http_connections().div_ceil(4)
+}
+
+/// The most connections of the Sentinel port, whatever its option says.
+pub(super) fn sentinel_connections() -> usize {
+    http_connections() / 4 * 3
 }
 
 /// The most TCP connections of the DNS server, whatever its option says.

@@ -1,0 +1,204 @@
+//! Keeps the directory equal to the store, for as long as the quorum confirms this member's copy.
+//!
+//! The confirmation is a linearizable read. It fails on a leader that is cut off, on a follower of such a leader, and on
+//! a member that has not applied all that is committed. So no answer is older than `quorum_timeout_ms`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_consensus::documents::decode;
+use portolan_consensus::{Consistency, Key, Record, Revision, Scan, Space};
+use portolan_shards::{CLUSTER_PREFIX, Cluster, ShardsOptions};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::directory::Broadcast;
+use crate::events::{self, SentinelEvent};
+use crate::index::NameIndex;
+use crate::peers::Sentinels;
+use crate::replica_set::ReplicaSet;
+use crate::server::SentinelServer;
+
+/// How often the quorum is asked within its timeout, so that an election fits in.
+const CONFIRMATIONS: u32 = 10;
+/// The longest time between two confirmations, and the time between two questions to the other members.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The background work of a [`SentinelServer`]. Without it, the server names no master.
+pub struct Follower {
+    server: Arc<SentinelServer>,
+    defaults: ShardsOptions,
+    /// All clusters with the revisions of their documents, so that only changed ones are decoded.
+    clusters: BTreeMap<Key, (Revision, Option<Arc<ReplicaSet>>)>,
+    index: Arc<NameIndex>,
+}
+
+impl Follower {
+    /// `defaults` apply to clusters without settings of their own.
+    pub fn new(server: Arc<SentinelServer>, defaults: ShardsOptions) -> Self {
+        Self {
+            server,
+            defaults,
+            clusters: BTreeMap::new(),
+            index: Arc::default(),
+        }
+    }
+
+    /// Runs until it is dropped.
+    pub async fn run(self) {
+        let server = Arc::clone(&self.server);
+        let expiry = watch::Sender::new(Instant::now());
+        let sentinels = watch::Sender::new(Sentinels::new(&server.member));
+        tokio::join!(
+            self.follow(expiry.subscribe(), sentinels.subscribe()),
+            report_expiry(&server, expiry.subscribe()),
+            confirm(&server, &expiry),
+            discover(&server, &sentinels),
+        );
+    }
+
+    async fn follow(
+        mut self,
+        mut expiry: watch::Receiver<Instant>,
+        mut sentinels: watch::Receiver<Sentinels>,
+    ) {
+        let mut store = self
+            .server
+            .member
+            .watch(Space::Shards, CLUSTER_PREFIX, Revision::ZERO);
+        // What the member knew before its start, so that early subscribers hear what has changed since.
+        self.refresh(Instant::now(), Sentinels::default()).await;
+        loop {
+            tokio::select! {
+                () = store.changed() => {}
+                _ = expiry.changed() => {}
+                _ = sentinels.changed() => {}
+            }
+            let expires = *expiry.borrow_and_update();
+            // A member that catches up passes through old failovers. Subscribers must hear only the result.
+            if Instant::now() < expires {
+                let sentinels = sentinels.borrow_and_update().clone();
+                let events = self.refresh(expires, sentinels).await;
+                if !events.is_empty() {
+                    self.server.metrics.published(&events);
+                    self.server
+                        .directory
+                        .broadcast(Broadcast::Events(events.into()));
+                }
+            }
+        }
+    }
+
+    /// Puts this member's copy of the store into the directory, and returns what has changed.
+    async fn refresh(&mut self, expires: Instant, sentinels: Sentinels) -> Vec<SentinelEvent> {
+        let mut events = Vec::new();
+        let scan = Scan::prefix(CLUSTER_PREFIX);
+        let Ok(page) = self
+            .server
+            .member
+            .scan(Space::Shards, scan, Consistency::Stale)
+            .await
+        else {
+            return events;
+        };
+        if self.update_clusters(&page.items) || sentinels != self.index.sentinels {
+            let sets = self.clusters.values().filter_map(|(_, set)| set.clone());
+            let index = NameIndex::new(sets.collect(), sentinels);
+            events = events::between(&self.index, &index);
+            self.index = Arc::new(index);
+        }
+        self.server.directory.set(Arc::clone(&self.index), expires);
+        events
+    }
+
+    /// Returns whether a replica set has changed.
+    fn update_clusters(&mut self, records: &[(Key, Record)]) -> bool {
+        let known = self
+            .clusters
+            .iter()
+            .map(|(key, (modified, _))| (key, *modified));
+        if known.eq(records.iter().map(|(key, record)| (key, record.modified))) {
+            return false;
+        }
+        let clusters = records.iter().map(|(key, record)| {
+            let set = match self.clusters.get(key) {
+                Some((modified, set)) if *modified == record.modified => set.clone(),
+                _ => self.decode(key, record).map(Arc::new),
+            };
+            (Arc::clone(key), (record.modified, set))
+        });
+        let clusters = clusters.collect();
+        let old = std::mem::replace(&mut self.clusters, clusters);
+        let [old, new] = [&old, &self.clusters].map(|all| all.values().flat_map(|(_, set)| set));
+        old.ne(new)
+    }
+
+    fn decode(&self, key: &str, record: &Record) -> Option<ReplicaSet> {
+        let cluster: Cluster = decode(key, &record.value)
+            .inspect_err(|error| tracing::warn!(%error, "the sentinel port cannot read a cluster"))
+            .ok()?;
+        ReplicaSet::new(
+            key.strip_prefix(CLUSTER_PREFIX)?,
+            record.created,
+            &cluster,
+            &self.defaults,
+        )
+    }
+}
+
+/// Moves the expiry ahead whenever the quorum confirms this member's copy.
+async fn confirm(server: &SentinelServer, expiry: &watch::Sender<Instant>) {
+    let timeout = server.quorum_timeout;
+    loop {
+        // A read vouches for the moment at which it began, however long it takes.
+        let began = Instant::now();
+        if server.member.state(Consistency::Linearizable).await.is_ok() {
+            expiry.send_replace(began + timeout);
+        }
+        sleep_until(began + INTERVAL.min(timeout / CONFIRMATIONS)).await;
+    }
+}
+
+/// Tells the log, the metric and the subscribers when the quorum is lost.
+///
+/// Clients can still subscribe then, since libraries treat an error there as final. They are disconnected once in each
+/// timeout.
+async fn report_expiry(server: &SentinelServer, mut expiry: watch::Receiver<Instant>) {
+    let mut had_quorum = false;
+    let mut due = Instant::now() + server.quorum_timeout;
+    loop {
+        tokio::select! {
+            _ = expiry.changed() => {}
+            () = sleep_until(due) => {}
+        }
+        let (expires, now) = (*expiry.borrow_and_update(), Instant::now());
+        let has_quorum = now < expires;
+        server.metrics.has_quorum.set(has_quorum.into());
+        if has_quorum {
+            due = expires;
+        } else if due <= now {
+            server.directory.broadcast(Broadcast::NoQuorum);
+            due = now + server.quorum_timeout;
+        }
+        match (had_quorum, has_quorum) {
+            (false, true) => tracing::info!("the sentinel port names masters"),
+            (true, false) => {
+                tracing::warn!("no contact with the quorum: the sentinel port names no master")
+            }
+            _ => {}
+        }
+        had_quorum = has_quorum;
+    }
+}
+
+async fn discover(server: &SentinelServer, sentinels: &watch::Sender<Sentinels>) {
+    loop {
+        let known = sentinels.borrow().clone();
+        let found = known.refreshed(&server.member).await;
+        if found != known {
+            sentinels.send_replace(found);
+        }
+        sleep(INTERVAL).await;
+    }
+}

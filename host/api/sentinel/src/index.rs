@@ -1,0 +1,100 @@
+//! All replica sets by their names, as of one revision.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use portolan_access::Identity;
+
+use crate::fields;
+use crate::peers::Sentinels;
+use crate::replica_set::ReplicaSet;
+use crate::reply::{Reply, RespVersion};
+
+/// What commands are answered from. A change makes a new one.
+#[derive(Default)]
+pub(crate) struct NameIndex {
+    /// Each replica set under its path, and under its short name unless another one has that.
+    pub(crate) names: BTreeMap<String, Arc<ReplicaSet>>,
+    pub(crate) sentinels: Sentinels,
+    resp2: OnceLock<EncodedMasters>,
+    resp3: OnceLock<EncodedMasters>,
+}
+
+/// The entries of `SENTINEL MASTERS`, which redis-py sends before each of its connections.
+struct EncodedMasters {
+    bytes: Bytes,
+    entries: Vec<(Arc<ReplicaSet>, Range<usize>)>,
+}
+
+impl NameIndex {
+    pub(crate) fn new(mut sets: Vec<Arc<ReplicaSet>>, sentinels: Sentinels) -> Self {
+        let paths = sets.iter().map(|set| (set.path.clone(), Arc::clone(set)));
+        let mut names: BTreeMap<_, _> = paths.collect();
+        // The first claim wins, so that a new cluster never takes the clients of another.
+        sets.sort_by_key(|set| (set.sentinel_name.is_none(), set.created));
+        for set in sets {
+            names.entry(set.short_name().to_owned()).or_insert(set);
+        }
+        Self {
+            names,
+            sentinels,
+            ..Self::default()
+        }
+    }
+
+    /// A replica set that the client may not read does not exist for it.
+    pub(crate) fn find(&self, name: &[u8], who: &Identity) -> Option<(&str, &ReplicaSet)> {
+        let (name, set) = self.names.get_key_value(str::from_utf8(name).ok()?)?;
+        set.is_visible_to(who).then_some((name, set))
+    }
+
+    /// The names that have a master for this client.
+    pub(crate) fn masters(&self, who: &Identity) -> Vec<(&String, &Arc<ReplicaSet>)> {
+        self.with_master()
+            .filter(|(_, set)| set.is_visible_to(who))
+            .collect()
+    }
+
+    fn with_master(&self) -> impl Iterator<Item = (&String, &Arc<ReplicaSet>)> {
+        self.names
+            .iter()
+            .filter(|(_, set)| set.master_addr().is_some())
+    }
+
+    /// Answers `SENTINEL MASTERS` with slices of one buffer that all clients share.
+    pub(crate) fn write_masters(&self, who: &Identity, reply: &mut Reply) {
+        let cache = match reply.version {
+            RespVersion::Two => &self.resp2,
+            RespVersion::Three => &self.resp3,
+        };
+        let all = cache.get_or_init(|| self.encode(reply.version));
+        let mut runs: Vec<Range<usize>> = Vec::new();
+        let mut count = 0;
+        for (_, range) in all.entries.iter().filter(|(set, _)| set.is_visible_to(who)) {
+            count += 1;
+            match runs.last_mut() {
+                Some(run) if run.end == range.start => run.end = range.end,
+                _ => runs.push(range.clone()),
+            }
+        }
+        reply.array(count);
+        for run in runs {
+            reply.shared(all.bytes.slice(run));
+        }
+    }
+
+    fn encode(&self, version: RespVersion) -> EncodedMasters {
+        let mut reply = Reply::new(version);
+        let entries = self.with_master().map(|(name, set)| {
+            let start = reply.len();
+            fields::master(&mut reply, name, set, &self.sentinels);
+            (Arc::clone(set), start..reply.len())
+        });
+        EncodedMasters {
+            entries: entries.collect(),
+            bytes: reply.into_bytes(),
+        }
+    }
+}

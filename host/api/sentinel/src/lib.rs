@@ -1,0 +1,37 @@
+//! The protocol of Redis Sentinel: it tells clients where the master and the replicas of a replica set are.
+//!
+//! The port only reports what the store says. It talks to no node and changes nothing.
+//!
+//! ```text
+//! store, other members ──> follower ──> directory ──> session ──> connection ──> client
+//! ```
+//!
+//! * `replica_set`, `peers`, `index`: what clients are told, and under which names. `events`: what has changed.
+//! * `follower` keeps the `directory` up to date, and confirms it with the quorum.
+//! * `request`, `reply`, `glob`, `fields`: the wire format.
+//! * `server` admits clients, `connection` moves their bytes, and `session` answers their commands.
+
+#![forbid(unsafe_code)]
+
+mod connection;
+mod directory;
+mod events;
+mod fields;
+mod follower;
+pub mod glob;
+mod index;
+mod login;
+mod metrics;
+mod options;
+mod peers;
+mod replica_set;
+mod reply;
+pub mod request;
+mod server;
+mod session;
+mod subscriptions;
+
+pub use follower::Follower;
+pub use options::{SentinelOptionError, SentinelOptions};
+pub use peers::advertise;
+pub use server::{PortSecurity, SentinelServer, bind};

@@ -1,0 +1,140 @@
+//! What clients are told about one replica set.
+
+use portolan_access::{Identity, Scope, Target, Verb, decide};
+use portolan_consensus::Revision;
+use portolan_engine::{NodeAddr, NodeId};
+use portolan_shards::{Cluster, Node, Outage, ShardsOptions};
+
+/// The default of `replica-priority`.
+const DEFAULT_PRIORITY: u32 = 100;
+
+/// The part of a cluster's document that Sentinel's protocol can express.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ReplicaSet {
+    /// `namespace/cluster`.
+    pub(crate) path: String,
+    pub(crate) sentinel_name: Option<String>,
+    pub(crate) created: Revision,
+    /// The version of its topology.
+    pub(crate) epoch: u64,
+    pub(crate) down_after_ms: u64,
+    pub(crate) is_handing_over: bool,
+    pub(crate) master: Instance,
+    pub(crate) replicas: Vec<Instance>,
+}
+
+/// A master or a replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Instance {
+    pub(crate) id: NodeId,
+    pub(crate) addr: NodeAddr,
+    pub(crate) priority: u32,
+    pub(crate) state: InstanceState,
+}
+
+/// Whether clients should use a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum InstanceState {
+    Up,
+    /// A replica that answers, but is drained or lacks data.
+    Unfit,
+    Down,
+    /// Another server answers at its address.
+    Stranger,
+}
+
+impl Instance {
+    fn new(node: &Node, is_fit: bool) -> Self {
+        Self {
+            id: node.id.clone(),
+            addr: node.addr.clone(),
+            priority: node.placement.priority.unwrap_or(DEFAULT_PRIORITY),
+            state: match node.outage {
+                Some(Outage::Down) => InstanceState::Down,
+                Some(Outage::Stranger) => InstanceState::Stranger,
+                _ if is_fit => InstanceState::Up,
+                _ => InstanceState::Unfit,
+            },
+        }
+    }
+
+    pub(crate) fn is_up(&self) -> bool {
+        self.state == InstanceState::Up
+    }
+}
+
+impl ReplicaSet {
+    /// None for a sharded cluster.
+    pub(crate) fn new(
+        path: &str,
+        created: Revision,
+        cluster: &Cluster,
+        defaults: &ShardsOptions,
+    ) -> Option<Self> {
+        if cluster.mode.is_sharded() {
+            return None;
+        }
+        let shard = cluster.shards.first()?;
+        let master = shard.master()?;
+        let replicas = shard.nodes.iter().filter(|node| node.id != master.id);
+        let settings = &cluster.settings;
+        let interval_ms = settings
+            .probe_interval_ms
+            .unwrap_or(defaults.probe_interval_ms);
+        let probes = settings.failover_after.unwrap_or(defaults.failover_after);
+        Some(Self {
+            path: path.to_owned(),
+            sentinel_name: settings.sentinel_name.clone(),
+            created,
+            epoch: cluster.version,
+            down_after_ms: interval_ms.saturating_mul(probes.into()),
+            is_handing_over: shard.is_handing_over(),
+            master: Instance::new(master, true),
+            replicas: replicas
+                .map(|node| Instance::new(node, node.serves_reads()))
+                .collect(),
+        })
+    }
+
+    /// The name that it claims besides its path.
+    pub(crate) fn short_name(&self) -> &str {
+        let cluster = self.path.rsplit('/').next().unwrap_or_default();
+        self.sentinel_name.as_deref().unwrap_or(cluster)
+    }
+
+    /// Where writes go; none while a stranger has the master's address.
+    pub(crate) fn master_addr(&self) -> Option<&NodeAddr> {
+        (self.master.state != InstanceState::Stranger).then_some(&self.master.addr)
+    }
+
+    pub(crate) fn is_visible_to(&self, who: &Identity) -> bool {
+        decide(
+            who.role(),
+            Scope::Shards,
+            Verb::Read,
+            Target::One(&self.path),
+        )
+        .is_ok()
+    }
+
+    /// A master at `a:1` with a replica at `b:2`.
+    #[cfg(test)]
+    pub(crate) fn sample(path: &str) -> Self {
+        let instance = |addr: &str| Instance {
+            id: NodeId::random(),
+            addr: addr.parse().unwrap(),
+            priority: DEFAULT_PRIORITY,
+            state: InstanceState::Up,
+        };
+        Self {
+            path: path.to_owned(),
+            sentinel_name: None,
+            created: Revision::ZERO,
+            epoch: 1,
+            down_after_ms: 3_000,
+            is_handing_over: false,
+            master: instance("a:1"),
+            replicas: vec![instance("b:2")],
+        }
+    }
+}
