@@ -1,5 +1,6 @@
 //! What an engine does at nodes that get their whole topology pushed, as with Kvrocks' `CLUSTERX SETNODES`. The engine
-//! for Kvrocks and the twin share it, so the simulation runs the same requests as a real cluster.
+//! for Kvrocks and the twin share it, so the simulation runs the same requests as a real cluster. Replica sets of
+//! Kvrocks share its pushes.
 
 use std::time::Duration;
 
@@ -117,8 +118,7 @@ pub(crate) trait Clusterx: Engine {
         topology: &Topology,
         from: u64,
     ) -> Option<LogComparison> {
-        let member = |id: &NodeId| topology.members.iter().find(|member| member.id == *id);
-        let master = node.to(&member(member(id)?.master.as_ref()?)?.addr);
+        let master = node.to(&topology.master_of(id)?.addr);
         timeout(COMPARE, self.compare(&master, node, from))
             .await
             .ok()?

@@ -27,9 +27,9 @@ pub trait Engine: Send + Sync {
         link::has_ended(addr).await
     }
 
-    /// Returns when the server at an address closes an idle connection, as it does when its process ends.
-    async fn wait_for_close(&self, addr: &NodeAddr) {
-        link::wait_for_close(addr).await;
+    /// Returns when a node closes an idle connection, as it does when its process ends.
+    async fn wait_for_close(&self, node: &NodeAccess) {
+        link::wait_for_close(node).await;
     }
 
     /// The settings of a node that invite the loss of data, each as the end of a sentence about the node.
@@ -41,10 +41,25 @@ pub trait Engine: Send + Sync {
     /// hold outlasts pushes, and ends with [`Engine::release`] or when the node becomes a master. Idempotent.
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError>;
 
-    /// Keeps a master from taking writes until it gets the next version of the topology. Redis and Valkey need
-    /// nothing for that after a restart: they take no writes in their first two seconds.
+    /// Keeps a master from taking writes until it gets the next version of the topology. Redis and Valkey in cluster
+    /// mode need nothing for that after a restart: they take no writes in their first two seconds.
     async fn fence(&self, _: &NodeAccess) -> Result<(), NodeError> {
         Ok(())
+    }
+
+    /// [`NodeError::Unsupported`] if a master cannot be kept from taking writes.
+    async fn check_fence(&self, _: &NodeAccess) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Sets whether a replica stays out of the elections that nodes hold among themselves, until it restarts.
+    async fn bar(&self, _: &NodeAccess, _is_barred: bool) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// The addresses that the replicas of a node outside cluster mode have announced to it.
+    async fn replicas(&self, _: &NodeAccess) -> Result<Vec<NodeAddr>, NodeError> {
+        Ok(vec![])
     }
 
     /// Lets a held replica follow its master again. It must have this topology already. Idempotent.

@@ -3,24 +3,30 @@
 use std::sync::Arc;
 
 use crate::engine::Engine;
-use crate::kind::EngineKind;
+use crate::kind::{ClusterMode, EngineKind};
 use crate::kvrocks::Kvrocks;
 use crate::node::{Inspection, NodeAccess, NodeError};
 use crate::redis::Redis;
+use crate::standalone::Standalone;
 
-/// One engine for each kind of server.
+/// One engine for each kind of server, in and outside cluster mode.
 #[derive(Clone)]
 pub struct Engines {
     kvrocks: Arc<dyn Engine>,
     redis: Arc<dyn Engine>,
+    standalone_kvrocks: Arc<dyn Engine>,
+    standalone_redis: Arc<dyn Engine>,
 }
 
 impl Engines {
     /// The engines for real servers. A node lists their connections under `client_name`.
     pub fn new(client_name: &str) -> Self {
+        let (kvrocks, redis) = (Kvrocks::new(client_name), Redis::new(client_name));
         Self {
-            kvrocks: Arc::new(Kvrocks::new(client_name)),
-            redis: Arc::new(Redis::new(client_name)),
+            kvrocks: Arc::new(kvrocks.clone()),
+            redis: Arc::new(redis.clone()),
+            standalone_kvrocks: Arc::new(Standalone::Kvrocks(kvrocks)),
+            standalone_redis: Arc::new(Standalone::Redis(redis)),
         }
     }
 
@@ -28,15 +34,19 @@ impl Engines {
     pub fn only(engine: Arc<dyn Engine>) -> Self {
         Self {
             kvrocks: engine.clone(),
-            redis: engine,
+            redis: engine.clone(),
+            standalone_kvrocks: engine.clone(),
+            standalone_redis: engine,
         }
     }
 
     /// The engine for this kind of server.
-    pub fn of(&self, kind: EngineKind) -> &dyn Engine {
-        match kind {
-            EngineKind::Kvrocks => &*self.kvrocks,
-            EngineKind::Redis => &*self.redis,
+    pub fn of(&self, kind: EngineKind, mode: ClusterMode) -> &dyn Engine {
+        match (kind, mode) {
+            (EngineKind::Kvrocks, ClusterMode::Sharded) => &*self.kvrocks,
+            (EngineKind::Redis, ClusterMode::Sharded) => &*self.redis,
+            (EngineKind::Kvrocks, ClusterMode::ReplicaSet) => &*self.standalone_kvrocks,
+            (EngineKind::Redis, ClusterMode::ReplicaSet) => &*self.standalone_redis,
         }
     }
 
@@ -44,11 +54,16 @@ impl Engines {
     ///
     /// # Errors
     /// [`NodeError`]; [`NodeError::WrongServer`] for a server that no engine knows.
-    pub async fn detect(&self, node: &NodeAccess) -> Result<(EngineKind, Inspection), NodeError> {
-        match self.kvrocks.inspect(node).await {
-            Err(NodeError::WrongServer(_)) => {
-                Ok((EngineKind::Redis, self.redis.inspect(node).await?))
-            }
+    pub async fn detect(
+        &self,
+        node: &NodeAccess,
+        mode: ClusterMode,
+    ) -> Result<(EngineKind, Inspection), NodeError> {
+        match self.of(EngineKind::Kvrocks, mode).inspect(node).await {
+            Err(NodeError::WrongServer(_)) => Ok((
+                EngineKind::Redis,
+                self.of(EngineKind::Redis, mode).inspect(node).await?,
+            )),
             inspection => Ok((EngineKind::Kvrocks, inspection?)),
         }
     }

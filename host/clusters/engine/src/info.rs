@@ -5,10 +5,11 @@ use crate::topology::Role;
 
 /// A field of a text in the format of `INFO`.
 pub(crate) fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    text.lines()
-        .filter_map(|line| line.split_once(':'))
-        .find(|(key, _)| *key == name)
-        .map(|(_, value)| value.trim())
+    // A probe reads some twenty fields of 200 lines, so this does not go line by line.
+    let starts = memchr::memmem::find_iter(text.as_bytes(), name.as_bytes());
+    let mut starts = starts.filter(|at| *at == 0 || text.as_bytes()[at - 1] == b'\n');
+    let rest = starts.find_map(|at| text[at + name.len()..].strip_prefix(':'))?;
+    rest.split('\n').next().map(str::trim)
 }
 
 /// A field with a number.
@@ -22,6 +23,16 @@ pub(crate) fn keyspace(text: &str, name: &str) -> u64 {
     let counts = databases.filter_map(|line| {
         let (_, rest) = line.split_once(name)?;
         rest.split(',').next()?.parse::<u64>().ok()
+    });
+    counts.sum()
+}
+
+/// How often some commands were called since the server started.
+pub(crate) fn command_calls(text: &str, is_counted: impl Fn(&str) -> bool) -> u64 {
+    let counts = text.lines().filter_map(|line| {
+        let (name, rest) = line.strip_prefix("cmdstat_")?.split_once(":calls=")?;
+        let calls: u64 = rest.split(',').next()?.parse().ok()?;
+        is_counted(name).then_some(calls)
     });
     counts.sum()
 }
@@ -60,13 +71,26 @@ pub(crate) fn replication(text: &str) -> Result<ReplicationInfo, NodeError> {
 /// What the `INFO` of every kind of server says about a node.
 pub(crate) fn probe(info: &str, id: &str, cluster_state: ClusterState) -> Result<Probe, NodeError> {
     let replication = replication(info)?;
+    let priority = number(info, "slave_priority");
     Ok(Probe {
         id: id.trim().parse().ok(),
         is_linked: replication.is_linked,
         last_contact_s: replication.last_contact_s,
-        is_barred: field(info, "slave_priority") == Some("0"),
+        is_barred: priority == Some(0),
+        priority,
         ..Probe::new(cluster_state, replication.role, replication.sequence)
     })
+}
+
+/// The error for a server that should be in cluster mode.
+pub(crate) fn without_cluster_mode(info: &str) -> NodeError {
+    let mut servers = ["kvrocks", "valkey", "redis"].into_iter();
+    let found =
+        servers.find_map(|server| Some((server, field(info, &format!("{server}_version"))?)));
+    let (server, version) = found.unwrap_or_default();
+    NodeError::WrongServer(format!(
+        "is {server} {version} without cluster mode: start it with `cluster-enabled yes`, or create a replica set"
+    ))
 }
 
 #[cfg(test)]

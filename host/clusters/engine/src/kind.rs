@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 pub enum EngineKind {
     /// Apache Kvrocks: the topology is pushed to its nodes (`CLUSTERX SETNODES`).
     Kvrocks,
-    /// Redis and Valkey in cluster mode: the nodes agree on the topology among themselves.
+    /// Redis and Valkey. In cluster mode, the nodes agree on the topology among themselves.
     #[serde(alias = "valkey")]
     Redis,
 }
 
 impl EngineKind {
-    /// Whether the nodes agree on the topology among themselves. Then a master and its replica hand over without
+    /// Whether nodes in cluster mode agree on the topology among themselves. Then a master and its replica hand over without
     /// losing a write, and a migration changes the owner of slots without a push.
     pub fn uses_gossip(self) -> bool {
         self == Self::Redis
@@ -38,6 +38,30 @@ impl EngineKind {
 }
 
 impl fmt::Display for EngineKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// Whether the nodes of a cluster run in cluster mode.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum ClusterMode {
+    /// They do, and shards divide the slots.
+    #[default]
+    Sharded,
+    /// They do not: one master has all keys, and the others are its replicas.
+    ReplicaSet,
+}
+
+impl ClusterMode {
+    /// Whether it is [`ClusterMode::Sharded`].
+    pub fn is_sharded(&self) -> bool {
+        *self == Self::Sharded
+    }
+}
+
+impl fmt::Display for ClusterMode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
     }

@@ -20,7 +20,7 @@ use crate::clusterx::Clusterx;
 use crate::engine::Engine;
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
-use crate::info::{field, number};
+use crate::info::{field, number, replication, without_cluster_mode};
 use crate::link::{NodeConnections, command};
 use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
 use crate::names::{NodeAddr, NodeId};
@@ -40,7 +40,7 @@ const A_FEW: &str = "10";
 /// The Kvrocks engine.
 #[derive(Clone)]
 pub struct Kvrocks {
-    links: NodeConnections,
+    pub(crate) links: NodeConnections,
     writes: Arc<Mutex<HashMap<NodeAddr, probe::WriteProbe>>>,
 }
 
@@ -57,9 +57,15 @@ impl Kvrocks {
         self.links.ask(node, &command(words)).await
     }
 
+    /// The sequence number of a node's data.
+    async fn sequence(&self, node: &NodeAccess) -> Result<u64, NodeError> {
+        let info = self.text(node, &["INFO", "replication"]).await?;
+        Ok(replication(&info)?.sequence)
+    }
+
     /// Whether a node has no key. `DBSIZE` counts only after a scan, and `RANDOMKEY` returns an empty string
     /// if there is no key, which is also a valid key.
-    async fn is_empty(&self, node: &NodeAccess) -> Result<bool, NodeError> {
+    pub(crate) async fn is_empty(&self, node: &NodeAccess) -> Result<bool, NodeError> {
         let mut cursor = "0".to_owned();
         loop {
             let scan = command(&["SCAN", &cursor, "COUNT", A_FEW]);
@@ -85,6 +91,9 @@ impl Engine for Kvrocks {
                 None => "is not Kvrocks: its INFO names no kvrocks_version".into(),
             };
             return Err(NodeError::WrongServer(what));
+        }
+        if field(&server, "kvrocks_mode") == Some("standalone") {
+            return Err(without_cluster_mode(&server));
         }
         let version = self.text(node, &["CLUSTERX", "VERSION"]).await?;
         Ok(Inspection {
@@ -260,7 +269,7 @@ impl Engine for Kvrocks {
             Err(NodeError::Refused(reason)) if reason.contains(NO_SUCH_CLIENT_COMMAND) => {
                 let server = self.text(node, &["INFO", "server"]).await?;
                 let version = field(&server, "kvrocks_version").unwrap_or("older");
-                Err(NodeError::TooOld(format!(
+                Err(NodeError::Unsupported(format!(
                     "cannot pause its writes: that needs Kvrocks 2.16 or later (CLIENT PAUSE), and \
                      this is {version}"
                 )))

@@ -1,4 +1,4 @@
-//! The port to the servers (*nodes*) of a sharded cluster: Kvrocks, Redis and Valkey.
+//! The port to the servers (*nodes*) of a cluster: Kvrocks, Redis and Valkey.
 //!
 //! An [`Engine`] applies a topology to a node, moves slots from one node to another, and reads the state of a
 //! node. It decides nothing: its caller supplies the desired topology.
@@ -8,6 +8,8 @@
 //! * `strays`: finds the writes that only a future replica has.
 //! * `engine`: the port; `engines` picks the engine for a kind of server.
 //! * `kvrocks`, `redis`: the engines for real servers; `link` holds their connections, `info` reads `INFO`.
+//! * `standalone`: the engine for replica sets of all three; `sentinel` asks a Sentinel about one.
+//! * `tls`: whom Portolan trusts as a node, and its client certificate.
 //! * `clusterx`: pushes, holds and fences, as the engine for Kvrocks and the twin make them.
 //! * `twin` and `suite` (feature `testing`): an in-memory engine with faults on demand, and the tests that
 //!   every engine passes.
@@ -28,8 +30,11 @@ mod migration;
 mod names;
 mod node;
 mod redis;
+mod sentinel;
 mod slots;
+mod standalone;
 mod strays;
+mod tls;
 mod topology;
 
 #[cfg(any(test, feature = "testing"))]
@@ -42,7 +47,7 @@ pub use self::engines::Engines;
 pub use self::figures::NodeFigures;
 pub use self::forks::{Forks, LogComparison};
 pub use self::keyslot::hash_slot;
-pub use self::kind::EngineKind;
+pub use self::kind::{ClusterMode, EngineKind};
 pub use self::kvrocks::Kvrocks;
 pub use self::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
 pub use self::names::{InvalidName, NodeAddr, NodeId};
@@ -51,5 +56,8 @@ pub use self::node::{
     Statistics, WriteRefusal,
 };
 pub use self::redis::Redis;
+pub use self::sentinel::watched_by_sentinel;
 pub use self::slots::{InvalidSlots, SLOTS, SlotRange, SlotSet, even_split, parse_ranges};
+pub use self::standalone::{check_identity, tagged_anew};
+pub use self::tls::{InvalidTls, NodeTls, TlsSettings};
 pub use self::topology::{Pushed, ReplicaHistory, Role, StrayWrites, Topology, TopologyNode};

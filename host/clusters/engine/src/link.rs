@@ -1,6 +1,8 @@
 //! Connections to nodes: one per node, shared by all callers and made again after it breaks. If an idle
 //! connection broke because the node restarted, the next command replaces it without an error.
 
+mod socket;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +13,10 @@ use redis::{
     AsyncConnectionConfig, Client, Cmd, ConnectionAddr, ErrorKind, FromRedisValue,
     IntoConnectionInfo, Pipeline, RedisConnectionInfo, RedisError, RedisResult, ServerErrorKind,
 };
-use tokio::io::AsyncReadExt;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
 
+pub(crate) use self::socket::{has_ended, wait_for_close};
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError};
 
@@ -23,8 +25,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an answer may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long to wait for a server to say why it closes a connection.
-const GREETING_TIMEOUT: Duration = Duration::from_millis(200);
+/// How often something is tried on connections that the node closes, as it does with all when its role changes.
+const ATTEMPTS: usize = 3;
 
 /// What is sent to a node.
 #[derive(Clone, Copy)]
@@ -46,10 +48,11 @@ impl Query<'_> {
 }
 
 /// A connection, and the credentials that it was made with.
-#[derive(Clone)]
 struct CachedConnection {
     access: NodeAccess,
     connection: MultiplexedConnection,
+    /// Reads and writes a connection over TLS. One in clear owns such a task itself.
+    _driver: Option<AbortOnDropHandle<()>>,
 }
 
 /// The connections to all nodes. Clones share them.
@@ -58,7 +61,9 @@ pub(crate) struct NodeConnections {
     /// The name in a node's `CLIENT LIST`.
     client_name: Arc<str>,
     answer_timeout: Duration,
-    links: Arc<Mutex<HashMap<NodeAddr, CachedConnection>>>,
+    /// Whether a connection that breaks is made again.
+    reconnects: bool,
+    links: Arc<Mutex<HashMap<NodeAddr, Arc<CachedConnection>>>>,
 }
 
 impl NodeConnections {
@@ -72,8 +77,19 @@ impl NodeConnections {
         Self {
             client_name: client_name.into(),
             answer_timeout,
+            reconnects: true,
             links: Arc::default(),
         }
+    }
+
+    /// One connection to a node. Once that breaks, all commands fail.
+    pub(crate) async fn single(client_name: &str, node: &NodeAccess) -> Result<Self, NodeError> {
+        let single = Self {
+            reconnects: false,
+            ..Self::new(client_name)
+        };
+        single.connect(node).await?;
+        Ok(single)
     }
 
     /// Sends a command and reads the answer.
@@ -137,28 +153,56 @@ impl NodeConnections {
         node: &NodeAccess,
         query: Query<'_>,
     ) -> Result<T, NodeError> {
-        let answer = match self.known(node) {
-            Some(mut connection) => match query.send(&mut connection).await {
-                Err(error) if error.is_connection_dropped() => None,
-                answer => Some(answer),
-            },
-            None => None,
-        };
-        let answer = match answer {
-            Some(answer) => answer,
-            None => query.send(&mut self.connect(node).await?).await,
-        };
-        answer.map_err(|error| self.failed(node, &error))
+        let (mut known, mut attempts) = (self.known(node), 1);
+        loop {
+            let link = match known.take() {
+                Some(link) => link,
+                None if self.reconnects => Box::pin(self.connect(node)).await?,
+                None => return Err(NodeError::Unreachable("the connection was closed".into())),
+            };
+            match query.send(&mut link.connection.clone()).await {
+                Err(error) if error.is_connection_dropped() && attempts < ATTEMPTS => attempts += 1,
+                answer => return answer.map_err(|error| self.failed(node, &error)),
+            }
+        }
     }
 
-    fn known(&self, node: &NodeAccess) -> Option<MultiplexedConnection> {
+    fn known(&self, node: &NodeAccess) -> Option<Arc<CachedConnection>> {
         let links = self.links.lock();
-        let link = links.get(&node.addr);
-        link.filter(|link| link.access == *node)
-            .map(|link| link.connection.clone())
+        links
+            .get(&node.addr)
+            .filter(|link| link.access == *node)
+            .cloned()
     }
 
-    async fn connect(&self, node: &NodeAccess) -> Result<MultiplexedConnection, NodeError> {
+    async fn connect(&self, node: &NodeAccess) -> Result<Arc<CachedConnection>, NodeError> {
+        let mut attempts = 1;
+        let error = loop {
+            match self.log_in(node).await? {
+                Ok(link) => {
+                    let link = Arc::new(link);
+                    self.links
+                        .lock()
+                        .insert(node.addr.clone(), Arc::clone(&link));
+                    return Ok(link);
+                }
+                Err(error) if was_closed(&error) && attempts < ATTEMPTS => attempts += 1,
+                Err(error) => break error,
+            }
+        };
+        let failed = self.failed(node, &error);
+        let is_odd = was_closed(&error) || error.kind() == ErrorKind::Parse;
+        if node.tls.is_some() || !is_odd && error.kind() != ErrorKind::AuthenticationFailed {
+            return Err(failed);
+        }
+        Err(match socket::turned_away(&node.addr).await {
+            None if is_odd => socket::expects_tls(&node.addr).await.unwrap_or(failed),
+            words => words.unwrap_or(failed),
+        })
+    }
+
+    /// The cause of the outer error is known already.
+    async fn log_in(&self, node: &NodeAccess) -> Result<RedisResult<CachedConnection>, NodeError> {
         let mut login = RedisConnectionInfo::default();
         if let Some(password) = &node.password {
             login = login.set_password(password.as_str());
@@ -166,37 +210,53 @@ impl NodeConnections {
         if let Some(username) = &node.username {
             login = login.set_username(username);
         }
-        let info = ConnectionAddr::Tcp(node.addr.host().to_owned(), node.addr.port())
-            .into_connection_info()
-            .map_err(|error| unreachable(&error))?
-            .set_redis_settings(login);
-        let client = Client::open(info).map_err(|error| unreachable(&error))?;
         let config = AsyncConnectionConfig::new()
             .set_connection_timeout(Some(CONNECT_TIMEOUT))
             .set_response_timeout(Some(self.answer_timeout));
-        let made = client.get_multiplexed_async_connection_with_config(&config);
-        let mut connection = match made.await {
-            Ok(connection) => connection,
-            Err(error) => {
-                let words = turned_away(node, &error).await;
-                return Err(words.unwrap_or_else(|| self.failed(node, &error)));
+        let stream = match &node.tls {
+            Some(tls) => {
+                let opened = timeout(CONNECT_TIMEOUT, socket::open_tls(tls, &node.addr)).await;
+                Some(opened.unwrap_or_else(|late| Ok(Err(late.into())))?)
+            }
+            None => None,
+        };
+        let made = async {
+            let (mut connection, _driver) = match stream {
+                Some(stream) => {
+                    let made =
+                        MultiplexedConnection::new_with_config(&login, Box::new(stream?), config);
+                    let (connection, driver) = timeout(CONNECT_TIMEOUT, made)
+                        .await
+                        .map_err(std::io::Error::from)??;
+                    (
+                        connection,
+                        Some(AbortOnDropHandle::new(tokio::spawn(driver))),
+                    )
+                }
+                None => {
+                    let addr = ConnectionAddr::Tcp(node.addr.host().to_owned(), node.addr.port());
+                    let client =
+                        Client::open(addr.into_connection_info()?.set_redis_settings(login))?;
+                    (
+                        client
+                            .get_multiplexed_async_connection_with_config(&config)
+                            .await?,
+                        None,
+                    )
+                }
+            };
+            let name = command(&["CLIENT", "SETNAME", &self.client_name]);
+            match name.exec_async(&mut connection).await {
+                Err(error) if self.failed(node, &error).is_absence() => Err(error),
+                // It does not matter if the server does not support names.
+                _ => Ok(CachedConnection {
+                    access: node.clone(),
+                    connection,
+                    _driver,
+                }),
             }
         };
-        let mut name = Cmd::new();
-        name.arg("CLIENT").arg("SETNAME").arg(&*self.client_name);
-        // It does not matter if the server does not support names.
-        if let Err(error) = name.exec_async(&mut connection).await
-            && let unreachable @ NodeError::Unreachable(_) = self.failed(node, &error)
-        {
-            let words = turned_away(node, &error).await;
-            return Err(words.unwrap_or(unreachable));
-        }
-        let link = CachedConnection {
-            access: node.clone(),
-            connection: connection.clone(),
-        };
-        self.links.lock().insert(node.addr.clone(), link);
-        Ok(connection)
+        Ok(made.await)
     }
 
     fn failed(&self, node: &NodeAccess, error: &RedisError) -> NodeError {
@@ -242,39 +302,9 @@ fn unreachable(error: &RedisError) -> NodeError {
     NodeError::Unreachable(error.to_string())
 }
 
-/// Why a server closes connections that it has accepted: it has too many, or accepts none from other hosts.
-/// It says so before it gets a command, and a command that was already sent hides that message.
-async fn turned_away(node: &NodeAccess, error: &RedisError) -> Option<NodeError> {
-    let was_open = error.is_connection_dropped() && !error.is_connection_refusal();
-    if !was_open && error.kind() != ErrorKind::AuthenticationFailed {
-        return None;
-    }
-    let greeting = async {
-        let mut stream = TcpStream::connect((node.addr.host(), node.addr.port())).await?;
-        let mut text = [0; 1_024];
-        let length = stream.read(&mut text).await?;
-        std::io::Result::Ok(String::from_utf8_lossy(&text[..length]).into_owned())
-    };
-    let greeting = timeout(GREETING_TIMEOUT, greeting).await.ok()?.ok()?;
-    let words = greeting.lines().next()?.strip_prefix('-')?;
-    Some(NodeError::Refused(words.to_owned()))
-}
-
-/// Whether nothing listens at the address of a server: it has ended. A busy server still accepts connections.
-pub(crate) async fn has_ended(addr: &NodeAddr) -> bool {
-    let connection = TcpStream::connect((addr.host(), addr.port()));
-    match timeout(GREETING_TIMEOUT, connection).await {
-        Ok(Err(error)) => error.kind() == std::io::ErrorKind::ConnectionRefused,
-        Ok(Ok(_)) | Err(_) => false,
-    }
-}
-
-/// Returns when a server closes an idle connection, or does not accept one.
-pub(crate) async fn wait_for_close(addr: &NodeAddr) {
-    if let Ok(mut stream) = TcpStream::connect((addr.host(), addr.port())).await {
-        // Whatever it says unasked is the reason for which it closes the connection.
-        let _ = stream.read(&mut [0]).await;
-    }
+/// Whether a server has closed a connection that it had accepted.
+fn was_closed(error: &RedisError) -> bool {
+    error.is_connection_dropped() && !error.is_connection_refusal()
 }
 
 /// The server's own words; the first error if there are several.

@@ -5,6 +5,7 @@ use zeroize::Zeroizing;
 
 use crate::names::{NodeAddr, NodeId};
 use crate::slots::SlotSet;
+use crate::tls::NodeTls;
 use crate::topology::Role;
 
 /// The address and credentials of a node.
@@ -16,6 +17,8 @@ pub struct NodeAccess {
     pub username: Option<String>,
     /// The password; none if the node needs none.
     pub password: Option<Zeroizing<String>>,
+    /// None for a connection in clear.
+    pub tls: Option<NodeTls>,
 }
 
 impl NodeAccess {
@@ -37,6 +40,9 @@ pub enum NodeError {
     /// The node expects another password.
     #[error("refuses the password: {0}")]
     Password(String),
+    /// The node and Portolan do not agree on TLS. It is alive, and may serve its clients.
+    #[error("fails at TLS: {0}")]
+    Tls(String),
     /// Another server answers at its address, or the node came back without its data.
     #[error("is not the node that it was: {0}")]
     Stranger(String),
@@ -49,9 +55,9 @@ pub enum NodeError {
     /// The node replied with an error.
     #[error("answered: {0}")]
     Refused(String),
-    /// The node's release is too old for this request.
+    /// The node's release, or one of its settings, rules this request out.
     #[error("{0}")]
-    TooOld(String),
+    Unsupported(String),
     /// The node's answer does not have the expected format.
     #[error("sent an invalid reply: {0}")]
     InvalidReply(String),
@@ -113,6 +119,14 @@ pub struct Probe {
     pub is_barred: bool,
     /// Whether it is a replica that is kept from its master: see [`Engine::hold`](crate::Engine::hold).
     pub is_held: bool,
+    /// The priority that a replica has in its own settings.
+    pub priority: Option<u32>,
+    /// Outside cluster mode: the address of a replica's master.
+    pub follows: Option<NodeAddr>,
+    /// Outside cluster mode: whether Portolan keeps it from taking writes.
+    pub is_fenced: bool,
+    /// Outside cluster mode: how many Sentinels watch it.
+    pub sentinels: u32,
 }
 
 impl Probe {
@@ -131,6 +145,10 @@ impl Probe {
             is_cluster_down: false,
             is_barred: false,
             is_held: false,
+            priority: None,
+            follows: None,
+            is_fenced: false,
+            sentinels: 0,
         }
     }
 }

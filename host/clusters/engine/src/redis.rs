@@ -21,7 +21,7 @@ use redis::{FromRedisValue, Pipeline};
 use self::view::GossipView;
 use crate::engine::Engine;
 use crate::figures::NodeFigures;
-use crate::info::{field, number};
+use crate::info::{field, number, without_cluster_mode};
 use crate::link::{NodeConnections, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
 use crate::names::NodeId;
@@ -37,7 +37,7 @@ const MOVING: Duration = Duration::from_secs(30);
 /// The engine for Redis and Valkey.
 #[derive(Clone)]
 pub struct Redis {
-    links: NodeConnections,
+    pub(crate) links: NodeConnections,
     /// For commands that can take long.
     slow_links: NodeConnections,
 }
@@ -74,15 +74,15 @@ impl Redis {
 impl Engine for Redis {
     async fn inspect(&self, node: &NodeAccess) -> Result<Inspection, NodeError> {
         let info: String = self.ask(node, &["INFO"]).await?;
-        let server = field(&info, "server_name").unwrap_or("redis");
-        let Some(version) = field(&info, "valkey_version").or(field(&info, "redis_version")) else {
+        if field(&info, "valkey_version")
+            .or(field(&info, "redis_version"))
+            .is_none()
+        {
             let what = "is neither Redis nor Valkey: its INFO names no redis_version";
             return Err(NodeError::WrongServer(what.into()));
-        };
+        }
         if field(&info, "cluster_enabled") != Some("1") {
-            return Err(NodeError::WrongServer(format!(
-                "is {server} {version} without cluster mode: start it with `cluster-enabled yes`"
-            )));
+            return Err(without_cluster_mode(&info));
         }
         let view = self.view(node).await?;
         Ok(Inspection {
@@ -117,6 +117,15 @@ impl Engine for Redis {
 
     async fn release(&self, node: &NodeAccess, _: &Topology) -> Result<(), NodeError> {
         self.restore_password(node).await
+    }
+
+    async fn bar(&self, node: &NodeAccess, is_barred: bool) -> Result<(), NodeError> {
+        let value = if is_barred { "yes" } else { "no" };
+        self.execute(
+            node,
+            &["CONFIG", "SET", "cluster-replica-no-failover", value],
+        )
+        .await
     }
 
     async fn take_over(&self, node: &NodeAccess) -> Result<(), NodeError> {

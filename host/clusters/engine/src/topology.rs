@@ -89,9 +89,17 @@ pub struct Topology {
     pub appointed: Vec<NodeId>,
     /// The histories of the replicas, for engines whose nodes do not compare them on their own.
     pub histories: Vec<ReplicaHistory>,
+    /// The `min-replicas-to-write` of the master of a replica set; none to leave it as it is.
+    pub min_replicas: Option<u32>,
 }
 
 impl Topology {
+    /// The master that a node follows.
+    pub(crate) fn master_of(&self, id: &NodeId) -> Option<&TopologyNode> {
+        let member = |id: &NodeId| self.members.iter().find(|member| member.id == *id);
+        member(member(id)?.master.as_ref()?)
+    }
+
     /// Makes `heir` a master that owns the slots of `master`. A master that gets this topology is fenced: it sends
     /// its clients to `heir`, and still feeds its replicas.
     pub fn hand_over(&mut self, master: &NodeId, heir: &NodeId) {

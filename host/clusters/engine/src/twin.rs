@@ -108,6 +108,7 @@ impl Twin {
             .lock()
             .add(TwinNode::new(password.clone(), settings));
         NodeAccess {
+            tls: None,
             addr,
             username: None,
             password,

@@ -36,6 +36,8 @@ fn is_read_whole<D: Document>(key: &str) {
 #[test]
 fn the_documents_of_level_2_are_read_whole() {
     is_read_whole::<Cluster>("cluster/ns/c");
+    is_read_whole::<Cluster>("cluster/ns/set");
+    is_read_whole::<Journal<EventKind>>("events/ns/set");
     is_read_whole::<Migrations>("migrations/ns/c");
     is_read_whole::<Readings>("reached/ns/c");
     is_read_whole::<Journal<EventKind>>("events/ns/c");
@@ -60,6 +62,16 @@ fn what_level_2_has_added_is_not_written_unless_it_is_used() {
         "force",
         "processes",
         "lineages",
+        "\"mode",
+        "sealed_tls",
+        "min_replicas",
+        "placement",
+        "is_drained",
+        "outage",
+        "is_kept_from_elections",
+        "home_site",
+        "sentinel_name",
+        "replica_max_lag",
     ] {
         assert!(
             FIXTURE.contains(field) && !written.contains(field),

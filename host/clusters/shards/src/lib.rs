@@ -1,8 +1,9 @@
 //! Sharded clusters: namespaces of clusters of Kvrocks, Redis or Valkey servers (*nodes*), each split into
-//! *shards* of a master and its replicas that own *slots*.
+//! *shards* of a master and its replicas that own *slots*. A *replica set* is a cluster of one shard whose nodes are
+//! not in cluster mode.
 //!
 //! The desired topology of a cluster is a document in the store's `shards` space ([`Cluster`]). Every change
-//! to it is a pure function of the model, and is committed before any node learns of it. An engine
+//! to it is a pure function of `portolan-cluster-model`, and is committed before any node learns of it. An engine
 //! ([`portolan_engine`]) talks to the nodes, and a policy ([`Policies`]) proposes which slots to move.
 //!
 //! [`Shards`] is the service that answers requests. [`Controller`] is the background work of the leader: it probes
@@ -15,48 +16,48 @@
 
 #![forbid(unsafe_code)]
 
-mod automatic;
 mod control;
-mod error;
-mod events;
 #[cfg(test)]
 mod fixtures;
 mod group;
-mod keys;
 mod metrics;
-mod migration;
-mod model;
-mod names;
 mod nodes;
-mod options;
-mod passwords;
 mod plans;
 mod policy;
-mod probed;
+mod secrets;
 mod service;
 mod shards;
 mod store;
 mod views;
+
+use portolan_cluster_model::{
+    automatic, error, events, keys, migration, model, names, options, placement, probed,
+};
 
 pub use automatic::{Automatic, Hours};
 pub use control::Controller;
 pub use error::{ShardsError, TopologyError};
 pub use events::{Event, EventKind};
 pub use group::{DownVotes, Group};
+pub use keys::CLUSTERS as CLUSTER_PREFIX;
 pub use migration::{Job, JobState, JobView};
-pub use model::{Cluster, Loss, Node, Shard, ShardTraits};
+pub use model::{Cluster, Loss, Node, Outage, Shard, ShardTraits};
 pub use names::{ClusterRef, Name};
 pub use nodes::PushReport;
 pub use options::{ClusterSettings, InvalidLag, MaxLag, ShardsOptions};
-pub use passwords::SEALED;
+pub use placement::Placement;
 pub use plans::{Explanation, Plan, PlanRequest, PlanState, PlanView, PlannedMove, RejectedMove};
 pub use policy::{NoPolicies, Policies, PolicyFailure};
+pub use portolan_cluster_model::sealed::SEALED;
+pub use portolan_engine::TlsSettings;
 pub use portolan_sandbox::migration::{Budget, Trigger};
 pub use service::NodeDetails;
 pub use service::{
-    ClusterStatus, FailoverRequest, JobAction, MigrationRequest, NewCluster, NewNodes,
+    ClusterStatus, FailoverRequest, ImportRequest, JobAction, MigrationRequest, NewCluster,
+    NewNodes, SentinelSource,
 };
 pub use shards::Shards;
 pub use views::{
-    ClusterView, LinkState, MovingSlots, NodeReport, NodeStatus, NodeView, Replication, ShardView,
+    CertificateUsage, CertificateView, ClusterView, LinkState, MovingSlots, NodeReport, NodeStatus,
+    NodeView, Replication, ShardView, TlsView,
 };

@@ -8,7 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use portolan_engine::{Engine, Engines, NodeAccess, NodeError, NodeId, Peer, SlotRange, Transfer};
+use portolan_engine::{
+    ClusterMode, Engine, Engines, NodeAccess, NodeError, NodeId, Peer, SlotRange, Transfer,
+    check_identity,
+};
 use tokio::time::timeout;
 
 pub(crate) use self::desired::DesiredTopology;
@@ -18,8 +21,9 @@ use crate::error::ShardsError;
 use crate::migration::Job;
 use crate::model::{Cluster, Node};
 use crate::options::ShardsOptions;
-use crate::passwords::NodePasswords;
+use crate::placement;
 use crate::probed::ProbeResult;
+use crate::secrets::NodeSecrets;
 use crate::store::ClusterStore;
 
 /// How many nodes a warning names.
@@ -30,7 +34,7 @@ const NAMED: usize = 3;
 pub(crate) struct Nodes {
     store: ClusterStore,
     pub(crate) engines: Engines,
-    pub(crate) passwords: NodePasswords,
+    pub(crate) secrets: NodeSecrets,
     /// The daemon's options, without the settings of a cluster.
     pub(crate) options: Arc<ShardsOptions>,
 }
@@ -38,11 +42,15 @@ pub(crate) struct Nodes {
 impl Nodes {
     pub(crate) fn new(store: ClusterStore, engines: Engines, options: ShardsOptions) -> Self {
         Self {
-            passwords: NodePasswords::new(store.group.clone()),
+            secrets: NodeSecrets::new(store.group.clone()),
             store,
             engines,
             options: Arc::new(options),
         }
+    }
+
+    pub(crate) fn engine(&self, cluster: &Cluster) -> &dyn Engine {
+        self.engines.of(cluster.engine, cluster.mode)
     }
 
     /// The engine of a cluster, and the access to one of its nodes.
@@ -51,14 +59,15 @@ impl Nodes {
         cluster: &Cluster,
         node: &Node,
     ) -> Result<(&dyn Engine, NodeAccess), NodeError> {
-        let access = self.passwords.access(node);
+        let access = self.secrets.access(cluster, node);
         let access = access.map_err(|error| NodeError::Password(error.to_string()))?;
-        Ok((self.engines.of(cluster.engine), access))
+        Ok((self.engine(cluster), access))
     }
 
     /// The move of some slots of a migration between two masters.
     pub(crate) fn transfer(
         &self,
+        cluster: &Cluster,
         job: &Job,
         slots: SlotRange,
         source: &Node,
@@ -66,9 +75,9 @@ impl Nodes {
     ) -> Result<Transfer, ShardsError> {
         Ok(Transfer {
             slots,
-            source: self.passwords.access(source)?,
+            source: self.secrets.access(cluster, source)?,
             source_id: source.id.clone(),
-            target: self.passwords.access(target)?,
+            target: self.secrets.access(cluster, target)?,
             target_id: target.id.clone(),
             attempts: job.attempts,
         })
@@ -111,7 +120,13 @@ impl Nodes {
 
     /// Probes a node. An answer from another node is an error.
     pub(crate) async fn probe(&self, cluster: &Cluster, node: &Node) -> ProbeResult {
-        identity::check_identity(node, self.ask(cluster, node).await)
+        let seen = self.ask(cluster, node).await;
+        match cluster.mode {
+            ClusterMode::Sharded => identity::check_identity(node, seen),
+            ClusterMode::ReplicaSet => {
+                seen.and_then(|probe| check_identity(&node.id, &probe).map(|()| probe))
+            }
+        }
     }
 
     /// Probes whatever server answers at a node's address.
@@ -129,7 +144,7 @@ impl Nodes {
         peers.await.unwrap_or_default()
     }
 
-    /// One sentence for each setting of these nodes that invites the loss of data.
+    /// One sentence for each setting of these nodes that invites the loss of data, and for each shard in one place.
     pub(crate) async fn warnings(&self, cluster: &Cluster, nodes: Vec<&Node>) -> Vec<String> {
         let asked = nodes.iter().map(|node| async move {
             let (engine, access) = self.reach(cluster, node)?;
@@ -148,6 +163,10 @@ impl Nodes {
                 more => format!("at {} and {more} more, {risk}", named.join(", ")),
             }
         };
-        concerned.into_iter().map(warning).collect()
+        concerned
+            .into_iter()
+            .map(warning)
+            .chain(placement::warnings(cluster))
+            .collect()
     }
 }

@@ -6,19 +6,24 @@ mod handover;
 mod history;
 mod import;
 mod inspection;
+mod maintenance;
 mod members;
 mod migrations;
 mod namespaces;
 mod node_details;
 mod plans;
+mod replica_sets;
 mod settings;
 mod status;
+mod tls;
 mod trial;
 
 pub use clusters::{NewCluster, NewNodes};
 pub use failover::FailoverRequest;
+pub use import::ImportRequest;
 pub use migrations::{JobAction, MigrationRequest};
 pub use node_details::NodeDetails;
+pub use replica_sets::SentinelSource;
 pub use status::ClusterStatus;
 
 use crate::error::ShardsError;

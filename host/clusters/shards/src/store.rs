@@ -49,6 +49,17 @@ impl ClusterStore {
         self.group.supports(Feature::ClusterSafety)
     }
 
+    /// An error unless the fields of [`Feature::ReplicaSets`] may be written.
+    pub(crate) fn check_upgraded(&self) -> Result<(), ShardsError> {
+        match self.group.supports(Feature::ReplicaSets) {
+            true => Ok(()),
+            false => Err(ShardsError::Conflict(
+                "replica sets, TLS to nodes, placement and drains need all members to be upgraded"
+                    .into(),
+            )),
+        }
+    }
+
     pub(crate) async fn load<D: Document>(
         &self,
         key: &str,

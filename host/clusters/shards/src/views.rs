@@ -1,18 +1,21 @@
 //! Clusters, shards and nodes as the API shows them: with the fields of kvrocks-controller, and more.
 
+mod tls;
+
 use portolan_engine::{
-    ClusterState, EngineKind, NodeAddr, NodeError, NodeId, Probe, Role, SlotRange,
+    ClusterMode, ClusterState, EngineKind, NodeAddr, NodeError, NodeId, Probe, Role, SlotRange,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
+pub use self::tls::{CertificateUsage, CertificateView, TlsView};
 use crate::error::ShardsError;
 use crate::migration::Job;
-use crate::model::{Cluster, Loss, Node, Shard, ShardTraits};
-use crate::passwords::NodePasswords;
+use crate::model::{Cluster, Loss, Node, Outage, Shard, ShardTraits};
 use crate::probed::ProbedShard;
+use crate::secrets::NodeSecrets;
 
 /// A cluster.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -23,6 +26,15 @@ pub struct ClusterView {
     pub version: u64,
     /// The kind of its nodes.
     pub engine: EngineKind,
+    /// Whether its nodes run in cluster mode.
+    #[serde(default, skip_serializing_if = "ClusterMode::is_sharded")]
+    pub mode: ClusterMode,
+    /// How its nodes are reached over TLS; left out for connections in clear.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsView>,
+    /// The site that failovers prefer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub home_site: Option<String>,
     /// The shards. The API addresses them by their index in this list.
     pub shards: Vec<ShardView>,
     /// The settings of its nodes that invite the loss of data, if their state was requested.
@@ -101,6 +113,18 @@ pub struct NodeView {
     pub needs_resync: bool,
     /// The version of its topology, if it is higher than the cluster's: then it came from outside Portolan.
     pub version_ahead: Option<u64>,
+    /// Its site.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
+    /// Its priority in failovers: the lowest is preferred, and 0 is never promoted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub priority: Option<u32>,
+    /// Whether it is out of service for maintenance.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drained: bool,
+    /// Why clients are not sent to it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outage: Option<Outage>,
     /// Its current state, if that was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<NodeStatus>,
@@ -139,6 +163,9 @@ pub struct NodeReport {
     pub version: Option<u64>,
     /// The sequence number or replication offset of its data.
     pub sequence: u64,
+    /// Names its process: it changes with each restart.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
     /// The replication link of a replica.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub replication: Option<Replication>,
@@ -200,6 +227,7 @@ impl NodeStatus {
                 ClusterState::Outside | ClusterState::Gossip => None,
             },
             sequence: probe.sequence,
+            process: probe.process,
             replication,
         };
         let has_data = probe.role == Role::Master || probe.is_linked && node.has_synced;
@@ -211,7 +239,7 @@ impl NodeStatus {
 }
 
 /// Shows passwords if it is some.
-pub(crate) type Reveal<'a> = Option<&'a NodePasswords>;
+type Reveal<'a> = Option<&'a NodeSecrets>;
 
 impl ClusterView {
     /// `moving` is the running migration.
@@ -219,13 +247,20 @@ impl ClusterView {
         name: &str,
         cluster: &Cluster,
         moving: Option<&Job>,
-        reveal: Reveal,
+        secrets: &NodeSecrets,
+        reveals: bool,
     ) -> Result<Self, ShardsError> {
+        let reveal = reveals.then_some(secrets);
+        // Settings that cannot be opened show in the state of each node.
+        let tls = secrets.tls(cluster.sealed_tls.as_ref()).transpose();
         let shards = cluster.shards.iter();
         let mut view = Self {
             name: name.to_owned(),
             version: cluster.version,
             engine: cluster.engine,
+            mode: cluster.mode,
+            tls: tls.map(|tls| tls.as_ref().map(TlsView::of).unwrap_or_default()),
+            home_site: cluster.settings.home_site.clone(),
             shards: shards
                 .map(|shard| ShardView::of(shard, reveal))
                 .collect::<Result<_, _>>()?,
@@ -278,12 +313,25 @@ impl ShardView {
             .and_then(|(node, seen)| Some((node, seen.as_ref().ok()?)));
         let sequence = master.map(|(_, probe)| probe.sequence);
         for (view, (node, seen)) in self.nodes.iter_mut().zip(shard.nodes()) {
-            view.status = Some(NodeStatus::of(node, seen.clone(), sequence));
+            let is_astray = node.role == Role::Slave
+                && !shard.cluster.mode.is_sharded()
+                && !seen
+                    .as_ref()
+                    .is_ok_and(|probe| shard.shard.is_followed_by(probe));
+            view.status = Some(match NodeStatus::of(node, seen.clone(), sequence) {
+                NodeStatus::Up(report) if is_astray => NodeStatus::Behind(report),
+                status => status,
+            });
         }
         let serving = master.filter(|_| !shard.shard.slots.is_empty());
         self.unwritable = serving.and_then(|(node, probe)| {
             let state = match &probe.write_refusal {
-                _ if probe.cluster_state == ClusterState::Outside => "has no topology".to_owned(),
+                _ if probe.cluster_state == ClusterState::Outside
+                    && shard.cluster.mode.is_sharded() =>
+                {
+                    "has no topology".to_owned()
+                }
+                _ if probe.is_fenced && !shard.shard.is_handing_over() => "is fenced".to_owned(),
                 _ if probe.role == Role::Slave => "is still a replica".to_owned(),
                 _ if probe.is_cluster_down => {
                     "answers CLUSTERDOWN: it does not reach the masters of all slots".to_owned()
@@ -311,6 +359,10 @@ impl NodeView {
             created_at: node.created_at,
             needs_resync: node.needs_resync,
             version_ahead: node.version_ahead,
+            site: node.placement.site.clone(),
+            priority: node.placement.priority,
+            drained: node.is_drained,
+            outage: node.outage,
             status: None,
         })
     }

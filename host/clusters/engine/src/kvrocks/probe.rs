@@ -30,13 +30,8 @@ pub(super) struct WriteProbe {
 
 impl WriteProbe {
     fn of(info: &str, sequence: u64) -> Self {
-        let counts = info.lines().filter_map(|line| {
-            let (name, rest) = line.strip_prefix("cmdstat_")?.split_once(":calls=")?;
-            let calls: u64 = rest.split(',').next()?.parse().ok()?;
-            WRITING.contains(&name).then_some(calls)
-        });
         Self {
-            calls: counts.sum(),
+            calls: info::command_calls(info, |name| WRITING.contains(&name)),
             sequence,
             errors: number(info, "num_background_errors").unwrap_or(0),
             is_refused: false,
@@ -65,20 +60,30 @@ impl Kvrocks {
         let cluster_state =
             parse_version(&version)?.map_or(ClusterState::Outside, ClusterState::At);
         let mut probe = info::probe(&info, &id, cluster_state)?;
-        probe.process = process(&info);
         probe.is_held = hold::is_held(&info);
-        let mut writes = WriteProbe::of(&info, probe.sequence);
+        self.complete(node, probe, &info).await
+    }
+
+    /// Adds to a probe what does not depend on cluster mode.
+    pub(crate) async fn complete(
+        &self,
+        node: &NodeAccess,
+        mut probe: Probe,
+        info: &str,
+    ) -> Result<Probe, NodeError> {
+        probe.process = process(info);
+        let mut writes = WriteProbe::of(info, probe.sequence);
         let before = self
             .writes
             .lock()
             .get(&node.addr)
             .copied()
             .unwrap_or_default();
-        let is_doubtful = writes.are_doubtful(before) || no_room(&info).is_some();
+        let is_doubtful = writes.are_doubtful(before) || no_room(info).is_some();
         let reason = match probe.role {
-            Role::Master if is_doubtful => self.try_write(node, &probe).await?,
+            Role::Master if is_doubtful => self.try_write(node, &probe, info).await?,
             Role::Master => None,
-            Role::Slave => no_room(&info).map(str::to_owned),
+            Role::Slave => no_room(info).map(str::to_owned),
         };
         writes.is_refused = reason.is_some();
         self.writes.lock().insert(node.addr.clone(), writes);
@@ -94,12 +99,15 @@ impl Kvrocks {
         &self,
         node: &NodeAccess,
         probe: &Probe,
+        info: &str,
     ) -> Result<Option<String>, NodeError> {
-        let members = self.topology(node).await?.unwrap_or_default().members;
-        let me = members.iter().find(|it| Some(&it.id) == probe.id.as_ref());
-        // A master without slots may be fenced for a failover, and its sequence number must stand still.
-        if me.is_none_or(|me| me.slots.is_empty()) {
-            return Ok(None);
+        if field(info, "cluster_enabled") != Some("0") {
+            let members = self.topology(node).await?.unwrap_or_default().members;
+            let me = members.iter().find(|it| Some(&it.id) == probe.id.as_ref());
+            // A master without slots may be fenced for a failover, and its sequence number must stand still.
+            if me.is_none_or(|me| me.slots.is_empty()) {
+                return Ok(None);
+            }
         }
         let write = command(&["PUBLISH", "__portolan__:probe", ""]);
         match self.links.ask::<redis::Value>(node, &write).await {

@@ -44,13 +44,17 @@ impl Kvrocks {
         mark
     }
 
-    async fn overtake(&self, replica: &NodeAccess, master: &NodeAccess) -> Result<u64, NodeError> {
+    pub(crate) async fn overtake(
+        &self,
+        replica: &NodeAccess,
+        master: &NodeAccess,
+    ) -> Result<u64, NodeError> {
         for _ in 0..BATCHES {
             self.pad(replica, LEAD).await?;
             // The last batch is small, because it is read again and again.
             self.pad(replica, 1).await?;
-            let ours = self.probe(replica).await?.sequence;
-            if ours >= self.probe(master).await?.sequence + u64::from(LEAD / 2) {
+            let ours = self.sequence(replica).await?;
+            if ours >= self.sequence(master).await? + u64::from(LEAD / 2) {
                 return Ok(ours);
             }
         }
@@ -73,7 +77,7 @@ impl Kvrocks {
         replica: &NodeAccess,
         mark: u64,
     ) -> Result<bool, NodeError> {
-        if self.probe(replica).await?.sequence < mark {
+        if self.sequence(replica).await? < mark {
             return Ok(true);
         }
         match self.batches(replica, mark, "1").await {

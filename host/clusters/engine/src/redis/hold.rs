@@ -29,7 +29,7 @@ impl Redis {
             .await
     }
 
-    pub(super) async fn restore_password(&self, node: &NodeAccess) -> Result<(), NodeError> {
+    pub(crate) async fn restore_password(&self, node: &NodeAccess) -> Result<(), NodeError> {
         let password = self.master_password(node).await?;
         match password.as_ref().and_then(|it| it.strip_prefix(PREFIX)) {
             Some(own) => self.execute(node, &["CONFIG", "SET", SETTING, own]).await,

@@ -20,12 +20,24 @@ impl Redis {
             return Err(NodeError::Loading);
         }
         let mut probe = info::probe(&info, &id, ClusterState::Gossip)?;
-        probe.process = field(&info, "run_id").map(str::to_owned);
-        probe.lineage = lineage(&info);
         probe.is_cluster_down = field(&cluster, "cluster_state") != Some("ok");
-        probe.is_held = probe.role == Role::Slave && !probe.is_linked && self.is_held(node).await?;
-        probe.write_refusal = match self.storage_error(node, &info).await? {
-            None if probe.role == Role::Master => limit_error(&info),
+        self.complete(node, probe, &info).await
+    }
+
+    /// Adds to a probe what does not depend on cluster mode.
+    pub(crate) async fn complete(
+        &self,
+        node: &NodeAccess,
+        mut probe: Probe,
+        info: &str,
+    ) -> Result<Probe, NodeError> {
+        probe.process = field(info, "run_id").map(str::to_owned);
+        probe.lineage = lineage(info);
+        let may_be_replica =
+            probe.role == Role::Slave || probe.cluster_state == ClusterState::Outside;
+        probe.is_held = may_be_replica && !probe.is_linked && self.is_held(node).await?;
+        probe.write_refusal = match self.storage_error(node, info).await? {
+            None if probe.role == Role::Master => limit_error(info),
             error => error,
         };
         Ok(probe)

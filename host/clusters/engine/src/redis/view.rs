@@ -138,6 +138,7 @@ impl GossipView {
         });
         let lost = self.entries.iter().filter(|entry| entry.addr.is_none());
         Topology {
+            min_replicas: None,
             version: 1,
             members: members.collect(),
             removed: lost.map(|entry| entry.id.clone()).collect(),

@@ -69,7 +69,7 @@ pub async fn a_planned_failover_keeps_the_data(stage: &dyn Stage) -> ScenarioRes
     let pairs = rig.fill(STEP, 0, &slots, KEYS).await?;
     let engine = stage.engine();
     let paused = engine.pause(rig.access(0), Duration::from_secs(5)).await;
-    let can_pause = !matches!(paused, Err(NodeError::TooOld(_)));
+    let can_pause = !matches!(paused, Err(NodeError::Unsupported(_)));
     if can_pause {
         paused.map_err(|error| failure(STEP, format!("pausing: {error}")))?;
     } else {

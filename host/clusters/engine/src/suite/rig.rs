@@ -73,6 +73,7 @@ impl<'a> Rig<'a> {
             stage,
             nodes,
             topology: Topology {
+                min_replicas: None,
                 version: 1,
                 members,
                 removed: vec![],

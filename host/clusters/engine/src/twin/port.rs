@@ -85,7 +85,7 @@ impl Engine for Twin {
         self.look(addr, |it| it.liveness == Liveness::Down && !it.is_cut_off) == Some(true)
     }
 
-    async fn wait_for_close(&self, addr: &NodeAddr) {
+    async fn wait_for_close(&self, NodeAccess { addr, .. }: &NodeAccess) {
         let process = |node: &TwinNode| (node.liveness != Liveness::Down).then_some(node.starts);
         let Some(connected) = self.look(addr, process).flatten() else {
             return;
@@ -209,7 +209,7 @@ impl Engine for Twin {
         self.on(node, |node| {
             if !node.settings.can_pause {
                 let reason = "cannot pause its writes: that needs Kvrocks 2.16 or later";
-                return Err(NodeError::TooOld(reason.into()));
+                return Err(NodeError::Unsupported(reason.into()));
             }
             node.run.paused_until = Some(Instant::now() + time);
             Ok(())

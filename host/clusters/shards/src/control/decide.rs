@@ -5,18 +5,21 @@
 //! replication loses writes, an event counts them.
 //!
 //! For each shard, in this order:
-//! 1. `follow`: a master that the nodes have chosen themselves is the master.
+//! 1. `follow`: a master that the nodes have chosen themselves is the master. `promoted` is its twin for replica sets.
 //! 2. `data`: which nodes have the shard's data.
 //! 3. `restart`: whether a master that was restarted still has its data.
 //! 4. `handover`: a fenced master is replaced, or gets its slots back.
 //! 5. `failover`: a master that is down or refuses writes is replaced, unless there is an `objection`.
-//! 6. `repair`: what each node needs in order to agree with the result.
+//! 6. `outage`: which nodes clients should avoid.
+//! 7. `repair`: what each node needs in order to agree with the result.
 
 mod data;
 mod failover;
 mod follow;
 mod handover;
 mod objection;
+mod outage;
+mod promoted;
 mod repair;
 mod restart;
 #[cfg(test)]
@@ -85,6 +88,8 @@ pub(super) struct RoundPlan {
     pub(super) trusted: Vec<(NodeId, DataReading)>,
     /// Masters that were restarted, and whose replicas cannot be compared with them yet.
     unchecked: Vec<NodeId>,
+    /// Replicas that somebody else has promoted, and that stay so until it is known whether their master is down.
+    undecided: Vec<NodeId>,
     pub(super) repairs: Vec<(Node, Repair)>,
     /// Whether a shard is changing its master, so that the next rounds should come quickly.
     pub(super) is_urgent: bool,
@@ -131,6 +136,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
         notices: vec![],
         trusted: vec![],
         unchecked: vec![],
+        undecided: vec![],
         repairs: vec![],
         is_urgent: false,
     };
@@ -141,10 +147,12 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
     for shard in current {
         let steps = [
             follow::decide,
+            promoted::decide,
             data::decide,
             restart::decide,
             handover::decide,
             failover::decide,
+            outage::decide,
         ];
         for step in steps {
             if !plan.has_new_master(shard) {

@@ -22,6 +22,8 @@ use crate::store::ClusterStore;
 
 /// A connection is replaced after this long, before a firewall forgets it without telling either end.
 const RENEW: Duration = Duration::from_secs(60);
+/// After a living master has closed so many connections, the next one waits for the next round.
+const CLOSES: u32 = 4;
 
 /// The replicas that this leader holds. A node does not show its hold while it is linked, or once it is a master.
 #[derive(Debug, Clone, Default)]
@@ -142,24 +144,38 @@ impl ExitWatchers {
     ) -> AbortOnDropHandle<()> {
         let (store, cluster_ref) = (self.store.clone(), self.cluster_ref.clone());
         let (holder, wake_up) = (self.holder.clone(), Arc::clone(&self.wake_up));
-        let (kind, master, process) = (cluster.engine, master.clone(), probe.process.clone());
+        let (master, process) = (master.clone(), probe.process.clone());
+        let (kind, mode, access) = (
+            cluster.engine,
+            cluster.mode,
+            holder.nodes.secrets.access(cluster, &master),
+        );
         AbortOnDropHandle::new(tokio::spawn(async move {
-            let engine = holder.nodes.engines.of(kind);
-            while timeout(RENEW, engine.wait_for_close(&master.addr))
-                .await
-                .is_err()
-            {}
-            // In a task of its own, which ends its holds even if the master is replaced meanwhile.
-            tokio::spawn(async move {
+            let Ok(access) = access else {
+                return;
+            };
+            let engine = holder.nodes.engines.of(kind, mode);
+            let mut closes = 0;
+            let cluster = loop {
+                while timeout(RENEW, engine.wait_for_close(&access))
+                    .await
+                    .is_err()
+                {}
                 let Ok(Some(stored)) = store.here(&cluster_ref).await else {
                     return;
                 };
-                let cluster = &stored.document;
-                let seen = holder.nodes.probe(cluster, &master).await;
-                // A server also closes connections that are idle, or too many.
-                if seen.is_ok_and(|probe| probe.process == process) {
-                    return;
+                let seen = holder.nodes.probe(&stored.document, &master).await;
+                closes += 1;
+                // A server also closes connections that are idle or too many, and all when its role changes.
+                match seen {
+                    Ok(probe) if probe.process == process && closes < CLOSES => {}
+                    Ok(probe) if probe.process == process => return,
+                    _ => break stored.document,
                 }
+            };
+            // In a task of its own, which ends its holds even if the master is replaced meanwhile.
+            tokio::spawn(async move {
+                let cluster = &cluster;
                 wake_up.notify_one();
                 let mut shards = cluster.shards.iter();
                 let shard = shards.find(|it| it.master().is_some_and(|it| it.id == master.id));

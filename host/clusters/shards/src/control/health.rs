@@ -157,7 +157,8 @@ impl ProbeHistory {
                         }
                         error => format!("{} {error}", node.addr),
                     };
-                    self.events.push((EventKind::NodeDown, text));
+                    self.events
+                        .extend((!node.is_resting()).then_some((EventKind::NodeDown, text)));
                 }
             }
             // The node is alive; it counts neither as down nor as back.
@@ -166,7 +167,8 @@ impl ProbeHistory {
                 health.misses = Streak::default();
                 if std::mem::take(&mut health.is_down) {
                     let text = format!("{} answers again", node.addr);
-                    self.events.push((EventKind::NodeUp, text));
+                    self.events
+                        .extend((!node.is_resting()).then_some((EventKind::NodeUp, text)));
                     // Problems of the node may be reported again.
                     self.reported.clear();
                 }
@@ -239,11 +241,6 @@ impl ProbeHistory {
     /// Whether a node has been silent long enough to be replaced.
     pub(super) fn is_down(&self, id: &NodeId) -> bool {
         self.of(id, |node| node.is_down)
-    }
-
-    /// The number of nodes that are down.
-    pub(super) fn down(&self) -> usize {
-        self.nodes.values().filter(|node| node.is_down).count()
     }
 
     /// Whether a node has missed a probe, and does not count as down yet.

@@ -80,7 +80,7 @@ impl<'a> Migrator<'a> {
         let mut turn = 0;
         while !ended.is_cancelled() {
             // No pause after a lost race: slots may have arrived, and wait for their topology.
-            let stepped = until_settled(|| self.step(turn, &worker)).await;
+            let stepped = until_settled(|| Box::pin(self.step(turn, &worker))).await;
             worker.report(&stepped);
             if let Ok(true) = stepped {
                 continue;

@@ -84,7 +84,9 @@ impl Observer<'_> {
             return (evidence, latest);
         };
         let has_replica = shard.answering().next().is_some();
-        let is_down = self.health.is_down(&master.id) && has_replica;
+        // The Sentinel port tells clients of a master that is down, even if nothing can replace it.
+        let is_down =
+            self.health.is_down(&master.id) && (has_replica || !self.cluster.mode.is_sharded());
         let restarted = seen
             .as_ref()
             .ok()
@@ -92,7 +94,7 @@ impl Observer<'_> {
         let is_contested = shard.replicas().any(|(_, seen)| is_master(seen));
         let refuses = self.health.refusals(&master.id) > 0;
         let is_absent = seen.as_ref().is_err_and(|error| error.is_absence());
-        let engine = self.nodes.engines.of(self.cluster.engine);
+        let engine = self.nodes.engine(self.cluster);
         let ended = async { is_absent && has_replica && engine.has_ended(&master.addr).await };
         let votes = async {
             match is_down {

@@ -25,7 +25,7 @@ pub(super) async fn run(
     worker: Worker,
 ) {
     while !ended.is_cancelled() {
-        let mut result = balance_once(shards, cluster_ref).await;
+        let mut result = Box::pin(balance_once(shards, cluster_ref)).await;
         if let Err(error) = result {
             // The event tells why. The worker fails only if even that cannot be stored.
             let text = format!("the cluster could not be balanced: {error}");

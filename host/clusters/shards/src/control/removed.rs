@@ -32,7 +32,7 @@ pub(super) async fn run(
     worker: Worker,
 ) {
     while !ended.is_cancelled() {
-        worker.report(&try_detach_all(store, nodes, cluster_ref).await);
+        worker.report(&Box::pin(try_detach_all(store, nodes, cluster_ref)).await);
         let needed = until_needed(store, cluster_ref, TRY_AGAIN, &worker, |it| {
             !it.leaving.is_empty()
         });

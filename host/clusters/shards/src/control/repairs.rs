@@ -266,6 +266,7 @@ mod tests {
             slots: SlotSet::default(),
         };
         let topology = |version, roles: [Role; 2]| Topology {
+            min_replicas: None,
             version,
             members: vec![member("a", roles[0]), member("b", roles[1])],
             removed: vec![],

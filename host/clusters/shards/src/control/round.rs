@@ -93,7 +93,8 @@ impl<'a> Rounds<'a> {
             match self.current().await {
                 Ok(Some(stored)) => {
                     options = self.nodes.options.with(&stored.document.settings);
-                    worker.report(&self.round(stored, &options, began).await);
+                    // Boxed, so that a cluster does not keep the memory of a round while it waits for the next.
+                    worker.report(&Box::pin(self.round(stored, &options, began)).await);
                 }
                 Ok(None) => return,
                 Err(error) => worker.failed(error),
@@ -276,10 +277,14 @@ impl<'a> Rounds<'a> {
         let is_busy = |id: &_| holds.pending.contains(id);
         self.health
             .record_probes(cluster, &seen, is_busy, options, began);
+        let down = cluster
+            .nodes()
+            .zip(&seen)
+            .filter(|((_, node), seen)| seen.is_err() && !node.is_resting());
         let up = seen.iter().filter(|seen| seen.is_ok()).count();
         self.store
             .metrics
-            .probed(self.cluster_ref, up, seen.len() - up);
+            .probed(self.cluster_ref, up, down.count());
         let observer = Observer {
             nodes: self.nodes,
             cluster,

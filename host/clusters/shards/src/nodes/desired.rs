@@ -50,7 +50,7 @@ impl DesiredTopology {
             source.is_some_and(|source| source.id == *master)
         };
         let job = self.moving.iter().find(is_source);
-        job.filter(|_| !cluster.engine.uses_gossip())
+        job.filter(|_| !cluster.uses_gossip())
     }
 }
 
@@ -86,6 +86,7 @@ fn topology_of(cluster: &Cluster, migrating: SlotSet) -> Topology {
         migrating,
         appointed: appointed(cluster),
         histories: histories(cluster),
+        min_replicas: cluster.min_replicas,
     }
 }
 

@@ -42,6 +42,9 @@ impl Nodes {
     }
 
     async fn why_gone(&self, cluster: &Cluster, shard: ProbedShard<'_>) -> Option<String> {
+        if !cluster.mode.is_sharded() {
+            return locked_out(shard);
+        }
         if came_back_empty(shard) {
             return Some("it came back without its data, which its replicas have".into());
         }
@@ -68,6 +71,19 @@ impl Nodes {
         }
         false
     }
+}
+
+/// Why the master of a replica set is gone, if the server at its address admits neither Portolan nor a replica. A
+/// new password alone leaves the links of replicas as they are.
+fn locked_out(shard: ProbedShard<'_>) -> Option<String> {
+    let error = shard.master()?.1.as_ref().err()?;
+    let mut links = shard
+        .answering()
+        .map(|(_, probe)| probe.is_linked)
+        .peekable();
+    let is_lost = links.peek().is_some() && !links.any(|is_linked| is_linked);
+    (is_lost && matches!(error, NodeError::Password(_) | NodeError::InvalidReply(_)))
+        .then(|| format!("the other nodes have lost it, and the server at its address {error}"))
 }
 
 /// Whether a master is empty and in no cluster, while a replica has its data. A master that has only lost its

@@ -1,7 +1,9 @@
 //! Pushes the stored topology to nodes. Every push goes through [`Nodes::push`].
 
 use futures_util::future::join_all;
-use portolan_engine::{ClusterState, NodeAddr, NodeError, Pushed, StrayWrites, Topology};
+use portolan_engine::{
+    ClusterState, EngineKind, NodeAddr, NodeError, Pushed, Role, StrayWrites, Topology,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -136,8 +138,11 @@ impl Nodes {
                 job.id, job.slots
             )));
         }
-        let engine = self.engines.of(desired.cluster.engine);
-        let access = self.passwords.access(node)?;
+        let engine = self.engine(&desired.cluster);
+        let access = self.secrets.access(&desired.cluster, node)?;
+        let barred = self
+            .keep_from_elections(cluster_ref, &desired.cluster, node)
+            .await;
         let push = async |topology: &Topology| {
             let pushed = engine.push(&access, &node.id, topology, force).await;
             pushed.map_err(ShardsError::node(&node.addr))
@@ -145,11 +150,12 @@ impl Nodes {
         let mut topology = desired.of(&node.id);
         let mut strayed = match push(&topology).await? {
             Pushed::Strayed(strayed) => strayed,
-            pushed => return Ok(pushed),
+            pushed => return barred.map(|()| pushed),
         };
+        let kind = desired.cluster.engine;
         let drops_them = self.drops_writes(&desired.cluster, node).await;
         if strayed.has_topology {
-            self.note_strayed(cluster_ref, node, strayed, drops_them)
+            self.note_strayed(cluster_ref, node, strayed, drops_them, kind)
                 .await?;
             return Ok(Pushed::Changed);
         }
@@ -162,7 +168,7 @@ impl Nodes {
                 pushed => return Ok(pushed),
             }
         }
-        self.note_strayed(cluster_ref, node, strayed, drops_them)
+        self.note_strayed(cluster_ref, node, strayed, drops_them, kind)
             .await?;
         let histories = &mut topology.to_mut().histories;
         let history = histories.iter_mut().find(|history| history.id == node.id);
@@ -173,10 +179,52 @@ impl Nodes {
             && last.sequence > strayed.sequence
         {
             last.writes = last.sequence - strayed.sequence;
-            self.note_strayed(cluster_ref, node, last, drops_them)
+            self.note_strayed(cluster_ref, node, last, drops_them, kind)
                 .await?;
         }
         Ok(Pushed::Changed)
+    }
+
+    /// Keeps nodes that elect masters themselves from choosing one that is barred here, and undoes that afterwards.
+    async fn keep_from_elections(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+        node: &Node,
+    ) -> Result<(), ShardsError> {
+        let is_barred = node.is_barred();
+        if !cluster.uses_gossip() || !is_barred && !node.is_kept_from_elections {
+            return Ok(());
+        }
+        self.probe(cluster, node)
+            .await
+            .map_err(ShardsError::node(&node.addr))?;
+        let note = || {
+            self.store.update(cluster_ref, |cluster| {
+                cluster.change_node(&node.id, |node| node.is_kept_from_elections = is_barred);
+                Ok(vec![])
+            })
+        };
+        if !node.is_kept_from_elections {
+            let peers = self.peers(cluster, node).await;
+            // The operator's own setting stays.
+            if !peers
+                .iter()
+                .any(|peer| peer.id == node.id && !peer.is_barred)
+            {
+                return Ok(());
+            }
+            note().await?;
+        }
+        let access = self.secrets.access(cluster, node)?;
+        self.engine(cluster)
+            .bar(&access, is_barred)
+            .await
+            .map_err(ShardsError::node(&node.addr))?;
+        if !is_barred {
+            note().await?;
+        }
+        Ok(())
     }
 
     async fn has_no_topology(&self, cluster: &Cluster, node: &Node) -> Result<bool, ShardsError> {
@@ -191,11 +239,12 @@ impl Nodes {
         node: &Node,
         strayed: StrayWrites,
         drops_them: bool,
+        kind: EngineKind,
     ) -> Result<(), ShardsError> {
         let (addr, writes) = (&node.addr, strayed.writes);
         let has_started =
             strayed.sequence == 1 || node.synced_at == 0 || node.shared_up_to.is_some();
-        if drops_them && writes == 1 && has_started {
+        if drops_them && writes == 1 && has_started && kind == EngineKind::Kvrocks {
             // A node that compares histories writes one entry whenever it starts.
             return Ok(());
         }
@@ -283,6 +332,9 @@ impl Nodes {
             if node.is_volatile {
                 engine.persist_topology(&access, true).await?;
             }
+            if node.is_kept_from_elections {
+                engine.bar(&access, false).await?;
+            }
             engine.detach(&access, &node.id, &rest.topology).await
         };
         gone.await.map_err(ShardsError::node(&node.addr))
@@ -297,9 +349,24 @@ impl Nodes {
             if node.is_volatile {
                 engine.persist_topology(&access, true).await?;
             }
-            match probe.is_held {
-                true => engine.release(&access, &desired.topology).await,
-                false => Ok(()),
+            if node.is_kept_from_elections {
+                engine.bar(&access, false).await?;
+            }
+            if probe.is_held {
+                engine.release(&access, &desired.topology).await?;
+            }
+            if cluster.min_replicas > Some(0) && node.role == Role::Master {
+                let unfenced = Topology {
+                    min_replicas: Some(0),
+                    ..desired.topology.clone()
+                };
+                engine.push(&access, &node.id, &unfenced, false).await?;
+            }
+            match cluster.mode.is_sharded() {
+                true => Ok(()),
+                // A former master that is fenced has to stay so.
+                false if probe.is_fenced && node.role == Role::Slave => Ok(()),
+                false => engine.reset(&access).await,
             }
         });
         for ((_, node), undone) in cluster.nodes().zip(join_all(undone).await) {

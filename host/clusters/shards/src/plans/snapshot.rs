@@ -40,14 +40,23 @@ pub(crate) struct SnapshotInputs<'a> {
 /// Builds the input of a policy.
 pub(crate) fn snapshot(cluster: &Cluster, around: &SnapshotInputs<'_>) -> policy::Snapshot {
     let shards = cluster.shards.iter().zip(0..).map(|(shard, index)| {
-        let labels = shard.traits.labels.iter();
+        let mut labels = shard.traits.labels.clone();
+        let (site, sites) = (
+            shard.master_site().map(str::to_owned),
+            Vec::from_iter(shard.sites()),
+        );
+        labels.extend(
+            site.clone()
+                .map(|site| ("portolan/master-site".to_owned(), site)),
+        );
+        labels.extend((!sites.is_empty()).then(|| ("portolan/sites".to_owned(), sites.join(","))));
         policy::Shard {
             id: shard.id,
             index,
             slots: ranges(&shard.slots),
             weight: shard.traits.weight,
-            zone: shard.traits.zone.clone(),
-            labels: labels.map(|(k, v)| (k.clone(), v.clone())).collect(),
+            zone: shard.traits.zone.clone().or(site),
+            labels: labels.into_iter().collect(),
             draining: shard.traits.draining,
         }
     });

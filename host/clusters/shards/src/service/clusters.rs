@@ -1,16 +1,23 @@
 //! Creates, shows, synchronises and deletes clusters.
 
+use std::collections::BTreeMap;
+
 use portolan_consensus::documents::{Stored, until_settled};
 use portolan_consensus::{Consistency, Revision, Space, Txn};
-use portolan_engine::{EngineKind, NodeAccess, NodeAddr, NodeId, Role, Topology};
+use portolan_engine::{
+    ClusterMode, EngineKind, NodeAccess, NodeAddr, NodeId, NodeTls, Role, TlsSettings, Topology,
+};
 use portolan_types::now_ms;
 use zeroize::Zeroizing;
 
+use super::inspection::Admission;
 use super::{PushReport, parse_cluster, parse_name};
 use crate::error::ShardsError;
 use crate::keys;
-use crate::model::{Cluster, NewNode, Node, Shard, no_shard};
+use crate::model::{Cluster, NewNode, Node, Outage, Shard, no_shard};
 use crate::names::ClusterRef;
+use crate::placement::{Placement, spread};
+use crate::probed::ProbeResult;
 use crate::shards::Shards;
 use crate::store::ShardsTxn;
 use crate::views::{ClusterView, NodeView, ShardView};
@@ -24,6 +31,8 @@ pub struct NewNodes {
     pub username: String,
     /// The password; empty if they need none.
     pub password: Zeroizing<String>,
+    /// The sites and priorities of some of them, by their addresses.
+    pub placement: BTreeMap<String, Placement>,
 }
 
 impl NewNodes {
@@ -32,9 +41,29 @@ impl NewNodes {
         (!self.username.is_empty()).then(|| self.username.clone())
     }
 
+    /// Gives nodes their placement; an error if that names another node.
+    pub(super) fn place<'a>(
+        &self,
+        nodes: impl Iterator<Item = (&'a NodeAddr, &'a mut Placement)>,
+    ) -> Result<(), ShardsError> {
+        let mut nodes: BTreeMap<_, _> = nodes.collect();
+        for (addr, placement) in &self.placement {
+            let addr: NodeAddr = addr
+                .parse()
+                .map_err(ShardsError::invalid_name("placement"))?;
+            placement.check()?;
+            let node = nodes.get_mut(&addr).ok_or_else(|| {
+                ShardsError::invalid("placement", format!("{addr} is none of the nodes"))
+            })?;
+            placement.clone_into(node);
+        }
+        Ok(())
+    }
+
     /// Access to one of the nodes.
-    pub(super) fn access(&self, addr: &NodeAddr) -> NodeAccess {
+    pub(super) fn access(&self, addr: &NodeAddr, tls: Option<&NodeTls>) -> NodeAccess {
         NodeAccess {
+            tls: tls.cloned(),
             addr: addr.clone(),
             username: self.username(),
             password: (!self.password.is_empty()).then(|| self.password.clone()),
@@ -53,6 +82,13 @@ pub struct NewCluster {
     pub replicas: usize,
     /// The kind of its nodes; none to detect it.
     pub engine: Option<EngineKind>,
+    /// Whether they run in cluster mode. All nodes of a replica set form one shard.
+    pub mode: ClusterMode,
+    /// None for connections in clear.
+    pub tls: Option<TlsSettings>,
+    /// Whether to form shards across sites and hosts, instead of from consecutive nodes; none to do so if a node has a
+    /// site.
+    pub spread: Option<bool>,
 }
 
 impl Shards {
@@ -73,8 +109,40 @@ impl Shards {
         if known.await?.is_some() {
             return Err(exists(&cluster_ref));
         }
-        let (kind, nodes) = self.new_nodes(&request.nodes, request.engine).await?;
-        let cluster = Cluster::lay_out(kind, nodes, request.replicas.max(1))?;
+        let (mode, count) = (request.mode, request.nodes.nodes.len());
+        let per_shard = match mode {
+            ClusterMode::Sharded => request.replicas.max(1),
+            ClusterMode::ReplicaSet if request.replicas <= 1 || request.replicas == count => count,
+            ClusterMode::ReplicaSet => {
+                return Err(ShardsError::invalid(
+                    "replicas",
+                    "all nodes of a replica set form one shard: leave this out",
+                ));
+            }
+        };
+        let sealed_tls = self.nodes.secrets.seal_tls(request.tls.as_ref())?;
+        let admission = Admission {
+            kind: request.engine,
+            mode,
+            tls: self.nodes.secrets.tls(sealed_tls.as_ref())?,
+            master: None,
+        };
+        let (kind, mut nodes) = self.new_nodes(&request.nodes, &admission).await?;
+        let has_sites = nodes.iter().any(|node| node.placement.site.is_some());
+        if mode.is_sharded() && request.spread.unwrap_or(has_sites) {
+            nodes = spread(nodes, per_shard);
+        }
+        let mut cluster = Cluster {
+            mode,
+            sealed_tls,
+            ..Cluster::lay_out(kind, nodes, per_shard)?
+        };
+        if !mode.is_sharded() {
+            // Until the first push, each of them is a master.
+            for replica in &mut cluster.shards[0].nodes[1..] {
+                replica.outage = Some(Outage::Behind);
+            }
+        }
         self.store_new(&cluster_ref, &cluster).await?;
         let nodes = cluster.nodes().map(|(_, node)| node).collect();
         Ok(PushReport {
@@ -109,8 +177,7 @@ impl Shards {
         let (cluster_ref, stored) = self.find(namespace, name).await?;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
         let moving = queue.jobs.iter().find(|job| job.state.is_under_way());
-        let reveal = reveal.then_some(&self.nodes.passwords);
-        let view = ClusterView::of(name, &stored.document, moving, reveal)?;
+        let view = ClusterView::of(name, &stored.document, moving, &self.nodes.secrets, reveal)?;
         Ok((view, stored.document))
     }
 
@@ -133,8 +200,13 @@ impl Shards {
             view.add_status(shard);
         }
         let answering = cluster.nodes().zip(&seen).filter(|(_, seen)| seen.is_ok());
-        let answering = answering.map(|((_, node), _)| node).collect();
+        let answering: Vec<&Node> = answering.map(|((_, node), _)| node).collect();
+        if let Some(tls) = &mut view.tls {
+            tls.certificates
+                .extend(self.node_certificates(cluster, &answering).await);
+        }
         view.warnings = self.nodes.warnings(cluster, answering).await;
+        view.warnings.extend(sentinels_warning(&seen));
     }
 
     /// One shard of a cluster.
@@ -218,6 +290,9 @@ impl Shards {
         cluster_ref: &ClusterRef,
         cluster: &Cluster,
     ) -> Result<(), ShardsError> {
+        if cluster.needs_upgrade() {
+            self.store.check_upgraded()?;
+        }
         until_settled(|| async {
             let mut holder = self.namespace(&cluster_ref.namespace).await?;
             if !holder.document.clusters.insert(cluster_ref.cluster.clone()) {
@@ -234,6 +309,19 @@ impl Shards {
         })
         .await
     }
+}
+
+/// The warning for nodes that Sentinels watch.
+pub(super) fn sentinels_warning(seen: &[ProbeResult]) -> Option<String> {
+    let count = seen
+        .iter()
+        .flatten()
+        .map(|probe| probe.sentinels)
+        .max()
+        .filter(|count| *count > 0)?;
+    Some(format!(
+        "Sentinels still act on its nodes ({count} connected), and may undo a failover: stop them once the clients ask Portolan"
+    ))
 }
 
 fn exists(ClusterRef { namespace, cluster }: &ClusterRef) -> ShardsError {
@@ -262,6 +350,7 @@ pub(super) fn shards_of(
                 username,
                 sealed_password,
                 sequence: 0,
+                placement: Placement::default(),
             };
             Ok(Node::new(node, member.role))
         });

@@ -1,5 +1,6 @@
 //! Manual failover: the replica has all writes that its master acknowledged, or nothing changes.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -141,7 +142,7 @@ impl Shards {
                 )));
             }
             Err(error) => {
-                let engine = self.nodes.engines.of(cluster.engine);
+                let engine = self.nodes.engine(&cluster);
                 let has_ended = engine.has_ended(&master.addr).await;
                 if let Some(objection) = peers_object(&cluster, shard, &views, has_ended) {
                     return Err(ShardsError::Conflict(format!(
@@ -167,7 +168,7 @@ impl Shards {
                         "{reason}; nothing was changed: try again"
                     )));
                 }
-                match cluster.engine.uses_gossip() {
+                match cluster.uses_gossip() {
                     true => failover.let_nodes_hand_over().await?,
                     false => failover.hand_over(ours).await?,
                 }
@@ -286,9 +287,9 @@ impl Failover<'_> {
             .commit(|cluster| self.promote(cluster, theirs.sequence, had))
             .await?;
         if is_behind {
-            let access = nodes.passwords.access(self.replica)?;
+            let access = nodes.secrets.access(&after, self.replica)?;
             // If this fails, the push tries the other way, and says why that fails.
-            let _ = nodes.engines.of(after.engine).take_over(&access).await;
+            let _ = nodes.engine(&after).take_over(&access).await;
         }
         self.has_taken_over(nodes.push_to_all(self.cluster_ref, &after, false).await)
             .await
@@ -297,7 +298,7 @@ impl Failover<'_> {
     /// Checks that a replica which takes over on its own has done so. If not, the old master stays the master.
     async fn has_taken_over(self, pushed: PushReport) -> Result<PushReport, ShardsError> {
         let Self { index, replica, .. } = self;
-        if !self.cluster.engine.uses_gossip() {
+        if !self.cluster.uses_gossip() {
             return Ok(pushed);
         }
         let probe = self.shards.nodes.probe(self.cluster, replica).await;
@@ -390,6 +391,13 @@ fn preferred<'a>(shard: ProbedShard<'a>, id: &str) -> Result<(&'a Node, &'a Prob
         let text = format!("{} is the master already", node.addr);
         return Err(ShardsError::invalid(at, text));
     }
+    if node.is_barred() {
+        let text = format!(
+            "{} is drained or has the priority 0: resume it, or give it another priority",
+            node.addr
+        );
+        return Err(ShardsError::invalid(at, text));
+    }
     if node.needs_resync {
         let text = format!(
             "{} keeps writes that its master does not have: it has to be resynchronised first",
@@ -411,6 +419,15 @@ fn chosen<'a>(
 ) -> Result<(&'a Node, &'a Probe), ShardsError> {
     let best = candidate(shard, views, None);
     let master_answers = shard.master().is_some_and(|(_, seen)| seen.is_ok());
+    // All replicas that keep up with a living master end with the same data.
+    let close = shard.copies().filter(|(node, probe)| {
+        master_answers && probe.is_linked && node.outage.is_none() && !is_barred(node, probe, views)
+    });
+    if let Some(preferred) =
+        close.min_by_key(|(node, probe)| (shard.preference(node, probe), Reverse(probe.sequence)))
+    {
+        return Ok(preferred);
+    }
     let mut replicas = shard
         .replicas()
         .filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));

@@ -1,6 +1,7 @@
-//! Manual failover from a Kvrocks master that answers: see [`Handover`](crate::model::Handover).
+//! Manual failover from a master that answers, in Kvrocks and in replica sets: see
+//! [`Handover`](crate::model::Handover).
 
-use portolan_engine::{Arrival, ClusterState, NodeError, Probe};
+use portolan_engine::{Arrival, ClusterMode, ClusterState, NodeError, Probe};
 use tokio::time::{Instant, sleep};
 
 use super::PushReport;
@@ -23,13 +24,24 @@ impl Failover<'_> {
         } = self;
         let nodes = &self.shards.nodes;
         self.keeps_its_keys().await?;
-        let can_fence = self.shards.store.is_upgraded();
-        let access = nodes.passwords.access(master)?;
-        let engine = nodes.engines.of(self.cluster.engine);
-        let is_paused = match engine.pause(&access, request.pause_timeout()).await {
-            Ok(()) => true,
-            Err(NodeError::TooOld(_)) if can_fence || request.force => false,
-            Err(NodeError::TooOld(reason)) => {
+        let mut can_fence = self.shards.store.is_upgraded();
+        let access = nodes.secrets.access(self.cluster, master)?;
+        let engine = nodes.engine(self.cluster);
+        let paused = match self.cluster.mode {
+            ClusterMode::Sharded => engine
+                .pause(&access, request.pause_timeout())
+                .await
+                .map(|()| true),
+            // Its fence is the pause, and has to outlast this request if the master misses its demotion.
+            ClusterMode::ReplicaSet => {
+                can_fence = self.prepare_fence().await?;
+                Ok(false)
+            }
+        };
+        let is_paused = match paused {
+            Ok(is_paused) => is_paused,
+            Err(NodeError::Unsupported(_)) if can_fence || request.force => false,
+            Err(NodeError::Unsupported(reason)) => {
                 return Err(ShardsError::Conflict(format!(
                     "{} {reason}; Portolan fences such a master once all members are upgraded; with \"force\": \
                      true, writes that it acknowledges while {} takes over can be lost",
@@ -59,6 +71,29 @@ impl Failover<'_> {
         let (after, pushed) = switched?;
         let is_other = |node: &Node| node.id != master.id && node.id != replica.id;
         Ok(pushed.and(nodes.push_to(cluster_ref, &after, false, is_other).await))
+    }
+
+    /// Whether the master of a replica set can be fenced. Its clients are not stopped for a replica without a link.
+    async fn prepare_fence(self) -> Result<bool, ShardsError> {
+        let failed = || ShardsError::node(&self.master.addr);
+        let (engine, access) = self
+            .shards
+            .nodes
+            .reach(self.cluster, self.master)
+            .map_err(failed())?;
+        match engine.check_fence(&access).await {
+            Ok(()) => self
+                .wait_until(|_, theirs| theirs.is_linked)
+                .await
+                .map(|_| true),
+            Err(NodeError::Unsupported(_)) if self.request.force => Ok(false),
+            Err(NodeError::Unsupported(reason)) => Err(ShardsError::Conflict(format!(
+                "{} {reason}; nothing was changed: with \"force\": true, writes that it acknowledges while {} takes over \
+                 can be lost",
+                self.master.addr, self.replica.addr
+            ))),
+            Err(error) => Err(failed()(error)),
+        }
     }
 
     async fn switch_unfenced(self) -> Result<Cluster, ShardsError> {
@@ -169,8 +204,8 @@ impl Failover<'_> {
             let Some(target) = ends.and_then(|(_, to)| self.cluster.shards[to].master()) else {
                 continue;
             };
-            let transfer = nodes.transfer(&job, job.slots, self.master, target)?;
-            let engine = nodes.engines.of(self.cluster.engine);
+            let transfer = nodes.transfer(self.cluster, &job, job.slots, self.master, target)?;
+            let engine = nodes.engine(self.cluster);
             if engine.was_sent(&transfer).await == Ok(true) {
                 return Err(ShardsError::Conflict(format!(
                     "{} has just sent the slots {}; nothing was changed: try again when they have their new owner",
@@ -184,13 +219,13 @@ impl Failover<'_> {
     /// A fenced master would still complete an import, and take writes to its slots.
     async fn end_import(self, cluster: &Cluster) -> Result<(), ShardsError> {
         let nodes = &self.shards.nodes;
-        let engine = nodes.engines.of(cluster.engine);
+        let engine = nodes.engine(cluster);
         for job in self.shards.store.under_way(self.cluster_ref).await {
             let ends = job.ends(cluster).filter(|(_, to)| *to == self.index);
             let Some(source) = ends.and_then(|(from, _)| cluster.shards[from].master()) else {
                 continue;
             };
-            let transfer = nodes.transfer(&job, job.slots, source, self.master)?;
+            let transfer = nodes.transfer(cluster, &job, job.slots, source, self.master)?;
             let failed = || ShardsError::node(&self.master.addr);
             // It deletes what has arrived, which its replica must get, too.
             let deadline = Instant::now() + self.request.sync_timeout();

@@ -1,35 +1,93 @@
 //! Imports a running cluster as its nodes know it.
 
 use futures_util::future::join_all;
-use portolan_engine::{EngineKind, NodeAddr, NodeError, NodeId, Role, Topology};
+use portolan_engine::{
+    ClusterMode, EngineKind, NodeAccess, NodeAddr, NodeError, NodeId, NodeTls, Role, TlsSettings,
+    Topology,
+};
 
-use super::clusters::shards_of;
-use super::{NewNodes, PushReport, parse_cluster};
+use super::clusters::{sentinels_warning, shards_of};
+use super::{NewNodes, PushReport, SentinelSource, parse_cluster, parse_name};
 use crate::error::ShardsError;
 use crate::model::Cluster;
 use crate::nodes::Unreached;
 use crate::probed::ProbeResult;
 use crate::shards::Shards;
 
+/// A running cluster to import.
+#[derive(Clone, Default)]
+pub struct ImportRequest {
+    /// Some of its nodes, and the credentials of all.
+    pub nodes: NewNodes,
+    /// None for connections in clear.
+    pub tls: Option<TlsSettings>,
+    /// A Sentinel that knows the nodes of a replica set.
+    pub sentinel: Option<SentinelSource>,
+}
+
 impl Shards {
-    /// Imports a cluster as the first of the given nodes that answers knows it. The nodes do not change.
-    /// Returns which nodes can be reached at the addresses that they announce. An error stores nothing.
+    /// Imports a cluster or a replica set as the first of the given nodes that answers knows it. No node changes its
+    /// role. Returns which nodes can be reached at the addresses that they announce. An error stores nothing.
     pub async fn import_cluster(
         &self,
         namespace: &str,
         name: &str,
-        from: NewNodes,
+        request: ImportRequest,
     ) -> Result<PushReport, ShardsError> {
         let cluster_ref = parse_cluster(namespace, name, "cluster")?;
         self.namespace(&cluster_ref.namespace).await?;
-        let (seed, kind, topology) = self.known_by_any(&from).await?;
+        let sealed_tls = self.nodes.secrets.seal_tls(request.tls.as_ref())?;
+        let (from, tls) = (&request.nodes, self.nodes.secrets.tls(sealed_tls.as_ref())?);
+        let seeds = from.nodes.iter().enumerate().map(|(index, seed)| {
+            seed.parse()
+                .map_err(ShardsError::invalid_name(&format!("nodes[{index}]")))
+        });
+        let mut seeds = seeds.collect::<Result<Vec<NodeAddr>, _>>()?;
+        let mut sentinel_name = None;
+        if let Some(sentinel) = &request.sentinel {
+            let theirs = sentinel.master_name.as_deref().unwrap_or(name);
+            parse_name(theirs, "sentinel.master_name")?;
+            self.check_sentinel_name(&cluster_ref, theirs).await?;
+            seeds.extend(sentinel.nodes(theirs, tls.as_ref()).await?);
+            sentinel_name = (theirs != name).then(|| theirs.to_owned());
+        }
+        let (mut cluster, left_out) = match self.known_by_any(&seeds, from, tls.as_ref()).await? {
+            (seed, kind, Some(topology)) => (self.described(seed, kind, &topology, from)?, vec![]),
+            (_, kind, None) => self.discover(kind, seeds, from, tls.as_ref()).await?,
+        };
+        (cluster.sealed_tls, cluster.settings.sentinel_name) = (sealed_tls, sentinel_name);
+        let nodes = cluster.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
+        from.place(nodes.map(|node| (&node.addr, &mut node.placement)))?;
+        let seen = self.nodes.probe_all(&cluster).await;
+        let mut push = reached(&cluster, &seen)?;
+        self.nothing_open(&cluster).await?;
+        self.store_new(&cluster_ref, &cluster).await?;
+        if !cluster.mode.is_sharded() {
+            // The nodes get their tags.
+            push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
+        }
+        let nodes = cluster.nodes().map(|(_, node)| node).collect();
+        push.warnings = self.nodes.warnings(&cluster, nodes).await;
+        push.warnings.extend(sentinels_warning(&seen));
+        push.warnings.extend(left_out);
+        Ok(push)
+    }
+
+    /// The cluster whose topology a seed has sent.
+    fn described(
+        &self,
+        seed: &NodeAddr,
+        kind: EngineKind,
+        topology: &Topology,
+        from: &NewNodes,
+    ) -> Result<Cluster, ShardsError> {
         let login = |id: &NodeId| {
             Ok((
                 from.username(),
-                self.nodes.passwords.seal(id, &from.password)?,
+                self.nodes.secrets.seal(id, &from.password)?,
             ))
         };
-        let shards = shards_of(&topology, login)?;
+        let shards = shards_of(topology, login)?;
         let mut cluster = Cluster::of(kind, topology.version, shards);
         cluster.note_removed(topology.removed.iter().cloned());
         cluster.check().map_err(|reason| {
@@ -37,25 +95,22 @@ impl Shards {
                 "the cluster that {seed} describes is incomplete: {reason}; repair it before you import it"
             ))
         })?;
-        let seen = self.nodes.probe_all(&cluster).await;
-        let mut push = reached(&cluster, &seen)?;
-        let nodes = cluster.nodes().map(|(_, node)| node).collect();
-        push.warnings = self.nodes.warnings(&cluster, nodes).await;
-        self.nothing_open(&cluster).await?;
-        self.store_new(&cluster_ref, &cluster).await?;
-        Ok(push)
+        Ok(cluster)
     }
 
-    /// The topology of the first node that answers and belongs to a cluster.
-    async fn known_by_any(
+    /// The topology of the first node that answers and belongs to a cluster; none if that is not in cluster mode.
+    async fn known_by_any<'a>(
         &self,
+        seeds: &'a [NodeAddr],
         from: &NewNodes,
-    ) -> Result<(NodeAddr, EngineKind, Topology), ShardsError> {
+        tls: Option<&NodeTls>,
+    ) -> Result<(&'a NodeAddr, EngineKind, Option<Topology>), ShardsError> {
         let mut first_error = None;
-        for (index, seed) in from.nodes.iter().enumerate() {
-            let at = format!("nodes[{index}]");
-            let seed: NodeAddr = seed.parse().map_err(ShardsError::invalid_name(&at))?;
-            match self.known_by(from, &seed, &at).await {
+        for (index, seed) in seeds.iter().enumerate() {
+            match self
+                .known_by(&from.access(seed, tls), &format!("nodes[{index}]"))
+                .await
+            {
                 Ok((kind, topology)) => return Ok((seed, kind, topology)),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
@@ -66,16 +121,23 @@ impl Shards {
 
     async fn known_by(
         &self,
-        from: &NewNodes,
-        seed: &NodeAddr,
+        access: &NodeAccess,
         at: &str,
-    ) -> Result<(EngineKind, Topology), ShardsError> {
-        let access = from.access(seed);
-        let detected = self.nodes.engines.detect(&access).await;
-        let (kind, _) = detected.map_err(ShardsError::node(seed))?;
-        let topology = self.nodes.engines.of(kind).topology(&access).await;
+    ) -> Result<(EngineKind, Option<Topology>), ShardsError> {
+        let (seed, engines) = (&access.addr, &self.nodes.engines);
+        let (kind, _) = match engines.detect(access, ClusterMode::Sharded).await {
+            Err(NodeError::WrongServer(_)) => {
+                let detected = engines.detect(access, ClusterMode::ReplicaSet).await;
+                return Ok((detected.map_err(ShardsError::node(seed))?.0, None));
+            }
+            detected => detected.map_err(ShardsError::node(seed))?,
+        };
+        let topology = engines
+            .of(kind, ClusterMode::Sharded)
+            .topology(access)
+            .await;
         match topology.map_err(ShardsError::node(seed))? {
-            Some(topology) => Ok((kind, topology)),
+            Some(topology) => Ok((kind, Some(topology))),
             None => Err(ShardsError::invalid(
                 at,
                 format!("{seed} is in no cluster: create one instead of importing it"),
@@ -86,12 +148,12 @@ impl Shards {
     /// An error if slots are half moved between masters: some of their keys are at one, the rest at the
     /// other.
     pub(super) async fn nothing_open(&self, cluster: &Cluster) -> Result<(), ShardsError> {
-        let engine = self.nodes.engines.of(cluster.engine);
+        let engine = self.nodes.engine(cluster);
         let masters = cluster
             .nodes()
             .filter(|(_, node)| node.role == Role::Master);
         let open = masters.map(|(_, node)| async move {
-            let access = self.nodes.passwords.access(node).ok()?;
+            let access = self.nodes.secrets.access(cluster, node).ok()?;
             let slots = engine.topology(&access).await.ok()??.migrating;
             (!slots.is_empty()).then(|| format!("{slots} at {}", node.addr))
         });
@@ -138,5 +200,6 @@ fn reached(cluster: &Cluster, seen: &[ProbeResult]) -> Result<PushReport, Shards
 /// Why a node cannot be managed at the address that it announces.
 fn absence(seen: &ProbeResult) -> Option<&NodeError> {
     let error = seen.as_ref().err()?;
-    (error.is_absence() || matches!(error, NodeError::Password(_))).then_some(error)
+    (error.is_absence() || matches!(error, NodeError::Password(_) | NodeError::Tls(_)))
+        .then_some(error)
 }

@@ -5,16 +5,28 @@ use std::collections::{HashMap, HashSet};
 use futures_util::future::try_join_all;
 use portolan_consensus::documents::Stored;
 use portolan_consensus::{Consistency, Revision, Txn};
-use portolan_engine::{EngineKind, Inspection, NodeAccess, NodeAddr, NodeId};
+use portolan_engine::{ClusterMode, EngineKind, Inspection, NodeAccess, NodeAddr, NodeId, NodeTls};
 use tokio::net::lookup_host;
 
 use super::NewNodes;
+use super::replica_sets::follows;
 use crate::error::ShardsError;
 use crate::keys;
 use crate::model::NewNode;
 use crate::names::ClusterRef;
+use crate::placement::Placement;
 use crate::shards::Shards;
 use crate::store::ShardsTxn;
+
+/// What a cluster expects of new nodes.
+pub(super) struct Admission {
+    /// None for any kind, if all nodes are of the same.
+    pub(super) kind: Option<EngineKind>,
+    pub(super) mode: ClusterMode,
+    pub(super) tls: Option<NodeTls>,
+    /// The master of a replica set. A node that follows it already need not be empty.
+    pub(super) master: Option<NodeAddr>,
+}
 
 impl Shards {
     /// Adds to `txn` that the cluster owns `key`: an address or an id of the node `addr`.
@@ -29,7 +41,7 @@ impl Shards {
         Ok(txn.put_guarded(key, Revision::ZERO, owner))
     }
 
-    async fn check_free(&self, key: &str, addr: &NodeAddr) -> Result<(), ShardsError> {
+    pub(super) async fn check_free(&self, key: &str, addr: &NodeAddr) -> Result<(), ShardsError> {
         let owner: Option<Stored<ClusterRef>> =
             self.store.load(key, Consistency::Linearizable).await?;
         match owner {
@@ -41,12 +53,11 @@ impl Shards {
         }
     }
 
-    /// Checks addresses, and whether each node can join a cluster. All nodes must be of the same kind:
-    /// `expected` if it is given.
+    /// Checks addresses, and whether each node can join a cluster.
     pub(super) async fn new_nodes(
         &self,
         request: &NewNodes,
-        expected: Option<EngineKind>,
+        expected: &Admission,
     ) -> Result<(EngineKind, Vec<NewNode>), ShardsError> {
         let mut seen = HashSet::new();
         let mut addrs = Vec::new();
@@ -78,19 +89,40 @@ impl Shards {
             ));
         }
         named_twice(&addrs, &found).await?;
-        let created_at = super::clusters::now();
         let nodes = addrs.into_iter().zip(found).map(|(addr, (_, found))| {
-            let id = found.id.unwrap_or_else(NodeId::random);
-            Ok(NewNode {
-                username: request.username(),
-                sealed_password: self.nodes.passwords.seal(&id, &request.password)?,
-                id,
+            self.new_node(
+                request,
+                found.id.unwrap_or_else(NodeId::random),
                 addr,
-                created_at,
-                sequence: found.sequence,
-            })
+                found.sequence,
+            )
         });
-        Ok((kind, nodes.collect::<Result<_, ShardsError>>()?))
+        let mut nodes = nodes.collect::<Result<Vec<_>, _>>()?;
+        request.place(
+            nodes
+                .iter_mut()
+                .map(|node| (&node.addr, &mut node.placement)),
+        )?;
+        Ok((kind, nodes))
+    }
+
+    /// A node with the credentials of a request.
+    pub(super) fn new_node(
+        &self,
+        request: &NewNodes,
+        id: NodeId,
+        addr: NodeAddr,
+        sequence: u64,
+    ) -> Result<NewNode, ShardsError> {
+        Ok(NewNode {
+            username: request.username(),
+            sealed_password: self.nodes.secrets.seal(&id, &request.password)?,
+            id,
+            addr,
+            created_at: super::clusters::now(),
+            sequence,
+            placement: Placement::default(),
+        })
     }
 
     /// The kind of a node, its id and its sequence number; an error if it cannot join a cluster.
@@ -98,15 +130,20 @@ impl Shards {
         &self,
         addr: &NodeAddr,
         request: &NewNodes,
-        expected: Option<EngineKind>,
+        expected: &Admission,
     ) -> Result<(EngineKind, ExistingNode), ShardsError> {
-        let access = request.access(addr);
-        let inspected = match expected {
+        let access = request.access(addr, expected.tls.as_ref());
+        let inspected = match expected.kind {
             Some(kind) => {
-                let inspection = self.nodes.engines.of(kind).inspect(&access).await;
+                let inspection = self
+                    .nodes
+                    .engines
+                    .of(kind, expected.mode)
+                    .inspect(&access)
+                    .await;
                 inspection.map(|inspection| (kind, inspection))
             }
-            None => self.nodes.engines.detect(&access).await,
+            None => self.nodes.engines.detect(&access, expected.mode).await,
         };
         let (kind, inspection) = inspected.map_err(ShardsError::node(addr))?;
         let Inspection {
@@ -114,8 +151,38 @@ impl Shards {
             in_cluster,
             is_empty,
         } = inspection;
+        let engine = self.nodes.engines.of(kind, expected.mode);
+        let holds_keys = || {
+            ShardsError::Conflict(format!(
+                "node {addr} holds keys: empty it (FLUSHALL) or take another node"
+            ))
+        };
+        if !expected.mode.is_sharded() {
+            let probe = engine
+                .probe(&access)
+                .await
+                .map_err(ShardsError::node(addr))?;
+            match &expected.master {
+                Some(master) if follows(&probe, master).await => {}
+                _ if in_cluster => {
+                    return Err(ShardsError::Conflict(format!(
+                        "node {addr} has a master or replicas already: import that replica set, or take another node"
+                    )));
+                }
+                _ if !is_empty => return Err(holds_keys()),
+                _ => {}
+            }
+            let id = Some(self.new_tag(kind, &access, &probe).await?);
+            return Ok((
+                kind,
+                ExistingNode {
+                    id,
+                    sequence: probe.sequence,
+                },
+            ));
+        }
         if in_cluster && is_empty && self.was_detached(kind, &access).await {
-            let reset = self.nodes.engines.of(kind).reset(&access).await;
+            let reset = engine.reset(&access).await;
             reset.map_err(ShardsError::node(addr))?;
         } else if in_cluster {
             return Err(ShardsError::Conflict(format!(
@@ -124,11 +191,9 @@ impl Shards {
             )));
         }
         if !is_empty {
-            return Err(ShardsError::Conflict(format!(
-                "node {addr} holds keys: empty it (FLUSHALL) or take another node"
-            )));
+            return Err(holds_keys());
         }
-        let probe = self.nodes.engines.of(kind).probe(&access).await;
+        let probe = engine.probe(&access).await;
         let sequence = probe.map_err(ShardsError::node(addr))?.sequence;
         Ok((kind, ExistingNode { id, sequence }))
     }
@@ -136,7 +201,12 @@ impl Shards {
     /// Whether a node is alone in its cluster and owns no slots: it was removed from another cluster while it
     /// held keys.
     async fn was_detached(&self, kind: EngineKind, access: &NodeAccess) -> bool {
-        let topology = self.nodes.engines.of(kind).topology(access).await;
+        let topology = self
+            .nodes
+            .engines
+            .of(kind, ClusterMode::Sharded)
+            .topology(access)
+            .await;
         topology.is_ok_and(|topology| {
             topology.is_some_and(|topology| match &topology.members[..] {
                 [alone] => alone.slots.is_empty(),

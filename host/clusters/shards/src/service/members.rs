@@ -4,9 +4,10 @@ use std::collections::{HashMap, HashSet};
 
 use portolan_consensus::documents::until_settled;
 use portolan_consensus::{Space, Txn};
-use portolan_engine::{ClusterState, NodeAddr, NodeError, NodeId, Role, Topology};
+use portolan_engine::{ClusterState, NodeAddr, NodeError, NodeId, Role, Topology, check_identity};
 
 use super::clusters::shards_of;
+use super::inspection::Admission;
 use super::{NewNodes, PushReport};
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
@@ -25,6 +26,7 @@ impl Shards {
         nodes: NewNodes,
     ) -> Result<PushReport, ShardsError> {
         let cluster = self.find(namespace, name).await?.1.document;
+        cluster.check_sharded()?;
         let nodes = self.joining_nodes(&cluster, nodes).await?;
         self.change(namespace, name, |cluster| cluster.add_shard(nodes.clone()))
             .await
@@ -38,6 +40,7 @@ impl Shards {
         index: usize,
     ) -> Result<PushReport, ShardsError> {
         let (cluster_ref, cluster) = self.find(namespace, name).await?;
+        cluster.document.check_sharded()?;
         let id = cluster.document.shard(index)?.id;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
         if let Some(job) = queue.towards(id) {
@@ -81,7 +84,13 @@ impl Shards {
         cluster: &Cluster,
         mut nodes: NewNodes,
     ) -> Result<Vec<NewNode>, ShardsError> {
-        let mut checked = self.new_nodes(&nodes, Some(cluster.engine)).await;
+        let admission = Admission {
+            kind: Some(cluster.engine),
+            mode: cluster.mode,
+            tls: self.nodes.secrets.tls(cluster.sealed_tls.as_ref())?,
+            master: cluster.shard(0)?.master().map(|master| master.addr.clone()),
+        };
+        let mut checked = self.new_nodes(&nodes, &admission).await;
         let needs_password = matches!(
             &checked,
             Err(ShardsError::Node {
@@ -92,13 +101,13 @@ impl Shards {
         if needs_password
             && nodes.password.is_empty()
             && let Some((_, member)) = cluster.nodes().next()
-            && let Some(password) = self.nodes.passwords.open(member)?
+            && let Some(password) = self.nodes.secrets.open(member)?
         {
             nodes.password = password;
             if nodes.username.is_empty() {
                 nodes.username = member.username.clone().unwrap_or_default();
             }
-            checked = self.new_nodes(&nodes, Some(cluster.engine)).await;
+            checked = self.new_nodes(&nodes, &admission).await;
         }
         Ok(checked?.1)
     }
@@ -141,8 +150,10 @@ impl Shards {
             ..node.clone()
         };
         let probe = self.nodes.ask(&cluster, &moved).await;
-        let there = probe.map_err(ShardsError::node(&addr))?.id;
-        if there.as_ref() != Some(&id) {
+        let probe = probe.map_err(ShardsError::node(&addr))?;
+        let is_itself = !cluster.mode.is_sharded() && check_identity(&id, &probe).is_ok();
+        let there = probe.id;
+        if !is_itself && there.as_ref() != Some(&id) {
             let there = there.map_or_else(|| "no id".to_owned(), |id| format!("the id {id}"));
             return Err(ShardsError::Conflict(format!(
                 "the node at {addr} has {there}, not {id}: it is another one; add it as a node and \
@@ -170,12 +181,13 @@ impl Shards {
             )));
         }
         let cluster = stored.document;
+        cluster.check_sharded()?;
         self.nothing_open(&cluster).await?;
         let topology = self.newest_topology(&cluster).await?;
         let (username, password) = match cluster.nodes().next() {
             Some((_, node)) => (
                 node.username.clone(),
-                self.nodes.passwords.open(node)?.unwrap_or_default(),
+                self.nodes.secrets.open(node)?.unwrap_or_default(),
             ),
             None => Default::default(),
         };
@@ -183,7 +195,7 @@ impl Shards {
             cluster.nodes().map(|(_, node)| (&node.id, node)).collect();
         let login = |id: &NodeId| match known.get(id) {
             Some(node) => Ok((node.username.clone(), node.sealed_password.clone())),
-            None => Ok((username.clone(), self.nodes.passwords.seal(id, &password)?)),
+            None => Ok((username.clone(), self.nodes.secrets.seal(id, &password)?)),
         };
         let shards = shards_of(&topology, login)?;
         let adopt = |cluster: &mut Cluster| {
@@ -217,8 +229,8 @@ impl Shards {
         let newest = candidates.max_by_key(|(version, _)| *version);
         let (_, node) = newest
             .ok_or_else(|| ShardsError::Conflict("no node that answers knows a topology".into()))?;
-        let access = self.nodes.passwords.access(node)?;
-        let engine = self.nodes.engines.of(cluster.engine);
+        let access = self.nodes.secrets.access(cluster, node)?;
+        let engine = self.nodes.engine(cluster);
         let topology = engine.topology(&access).await;
         let topology = topology.map_err(ShardsError::node(&node.addr))?;
         topology.ok_or_else(|| ShardsError::Conflict(format!("{} is in no cluster", node.addr)))
@@ -275,6 +287,9 @@ impl Shards {
             let before = stored.document;
             let mut after = before.clone();
             change(&mut after)?;
+            if after.needs_upgrade() {
+                self.store.check_upgraded()?;
+            }
             // Another request may have added the same node since it was checked.
             after
                 .check()

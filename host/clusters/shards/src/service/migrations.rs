@@ -57,6 +57,7 @@ impl Shards {
         }
         until_settled(|| async {
             let (cluster_ref, cluster) = self.find(namespace, name).await?;
+match slot_only { true => cluster.document.check_sharded()?, false => cluster.document.check_migrates()? }
             let target_id = cluster.document.shard(target)?.id;
             if slot_only && cluster.document.engine == EngineKind::Redis {
                 return Err(ShardsError::invalid(

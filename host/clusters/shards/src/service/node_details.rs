@@ -79,6 +79,15 @@ impl Shards {
         self.nodes.in_time(cluster, engine.figures(&access)).await
     }
 
+    /// The desired topology of a cluster, as this member has it.
+    pub async fn topology(&self, cluster_ref: &ClusterRef) -> Result<Option<Cluster>, ShardsError> {
+        Ok(self
+            .store
+            .here(cluster_ref)
+            .await?
+            .map(|stored| stored.document))
+    }
+
     /// The desired topologies of all clusters, as this member has them. It asks no node.
     pub async fn topologies(&self) -> Result<Vec<(ClusterRef, Cluster)>, ShardsError> {
         let mut all = Vec::new();

@@ -64,7 +64,8 @@ impl Shards {
         request: PlanRequest,
         apply: bool,
     ) -> Result<PlanView, ShardsError> {
-        let (cluster_ref, _) = self.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        stored.document.check_migrates()?;
         let binding = cluster_ref.to_string();
         let valid = self
             .policies
@@ -233,6 +234,11 @@ impl Shards {
         automatic: Option<Automatic>,
     ) -> Result<(), ShardsError> {
         if let Some(automatic) = &automatic {
+            self.find(namespace, name)
+                .await?
+                .1
+                .document
+                .check_migrates()?;
             automatic
                 .check()
                 .map_err(|(at, message)| ShardsError::invalid(at, message))?;
@@ -298,13 +304,13 @@ impl Shards {
     }
 
     async fn loads(&self, cluster: &Cluster) -> HashMap<NodeId, Statistics> {
-        let engine = self.nodes.engines.of(cluster.engine);
+        let engine = self.nodes.engine(cluster);
         let masters = cluster
             .shards
             .iter()
             .filter_map(|shard| Some((shard.master()?, shard)));
         let loads = masters.map(|(master, shard)| async move {
-            let access = self.nodes.passwords.access(master).ok()?;
+            let access = self.nodes.secrets.access(cluster, master).ok()?;
             let load = engine.statistics(&access, &shard.slots);
             // A node that does not answer has no statistics.
             let load = timeout(STATISTICS, load).await.ok()?.ok()?;

@@ -1,10 +1,11 @@
 //! The operator's settings for a cluster and its shards. They are not pushed to the nodes.
 
-use portolan_engine::NodeError;
+use portolan_engine::{EngineKind, NodeError};
 
 use crate::error::ShardsError;
 use crate::model::{Cluster, ShardTraits};
 use crate::options::{ClusterSettings, ShardsOptions};
+use crate::placement::Placement;
 use crate::shards::Shards;
 
 impl Shards {
@@ -30,6 +31,34 @@ impl Shards {
             .check()
             .map_err(|(at, message)| ShardsError::invalid(at, message))?;
         let effective = self.nodes.options.with(&settings);
+        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let Cluster {
+            engine,
+            mode,
+            settings: former,
+            ..
+        } = stored.document;
+        if settings.min_replicas_to_write.is_some()
+            && (mode.is_sharded() || engine == EngineKind::Kvrocks)
+        {
+            return Err(ShardsError::invalid(
+                "min_replicas_to_write",
+                "this is only for replica sets of Redis and Valkey",
+            ));
+        }
+        if settings.sentinel_name != former.sentinel_name {
+            if mode.is_sharded() {
+                return Err(ShardsError::invalid(
+                    "sentinel_name",
+                    "this is only for replica sets",
+                ));
+            }
+            self.check_sentinel_name(
+                &cluster_ref,
+                settings.sentinel_name.as_deref().unwrap_or(name),
+            )
+            .await?;
+        }
         self.note(namespace, name, |cluster| {
             cluster.settings = settings.clone();
             Ok(())
@@ -55,6 +84,22 @@ impl Shards {
             })
             .await?;
         Ok(cluster.shard(index)?.traits.clone())
+    }
+
+    /// Changes the site and the priority of the node with this id or address, and returns them.
+    pub async fn place_node(
+        &self,
+        namespace: &str,
+        name: &str,
+        node: &str,
+        change: impl Fn(&mut Placement) + Send + Sync,
+    ) -> Result<Placement, ShardsError> {
+        let placed = self.note(namespace, name, |cluster| {
+            let id = cluster.find_node(node)?.1.id.clone();
+            cluster.change_node(&id, |node| change(&mut node.placement));
+            cluster.find_node(node)?.1.placement.check()
+        });
+        Ok(placed.await?.find_node(node)?.1.placement.clone())
     }
 
     /// Accepts that a shard has lost writes. It is no longer trouble, and its replicas copy its master as it is.
@@ -116,7 +161,7 @@ impl Shards {
     ) -> Result<(), ShardsError> {
         let nodes = cluster.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         for node in nodes {
-            node.sealed_password = self.nodes.passwords.seal(&node.id, password)?;
+            node.sealed_password = self.nodes.secrets.seal(&node.id, password)?;
             if let Some(username) = username {
                 node.username = Some(username.to_owned()).filter(|name| !name.is_empty());
             }

@@ -48,7 +48,13 @@ impl Shards {
         let queue: Option<Stored<Migrations>> = self.store.load(&key, Consistency::Stale).await?;
         let jobs = queue.map(|stored| stored.document.jobs).unwrap_or_default();
         let moving = jobs.iter().find(|job| job.state.is_under_way());
-        let mut view = ClusterView::of(cluster_ref.cluster.as_str(), &cluster, moving, None)?;
+        let mut view = ClusterView::of(
+            cluster_ref.cluster.as_str(),
+            &cluster,
+            moving,
+            &self.nodes.secrets,
+            false,
+        )?;
         self.look(&mut view, &cluster).await;
         let now_ms = now_ms();
         Ok(Some(ClusterStatus {

@@ -146,6 +146,7 @@ impl Group for MemoryGroup {
         let mut down = 1;
         if let Some((_, node)) = cluster.nodes().find(|(_, node)| node.id == *id) {
             let node = NodeAccess {
+                tls: None,
                 addr: node.addr.clone(),
                 username: None,
                 password: (!self.password.is_empty()).then(|| self.password.to_owned().into()),

@@ -59,6 +59,7 @@ impl Stage {
 
     pub(crate) fn new_nodes(&self, nodes: &[NodeAddr]) -> NewNodes {
         NewNodes {
+            placement: Default::default(),
             nodes: nodes.iter().map(ToString::to_string).collect(),
             username: String::new(),
             password: self.password.to_owned().into(),
@@ -67,6 +68,9 @@ impl Stage {
 
     pub(crate) async fn create(&self, kind: EngineKind, nodes: &[NodeAddr], per_shard: usize) {
         let request = NewCluster {
+            mode: Default::default(),
+            spread: None,
+            tls: None,
             name: CLUSTER.into(),
             nodes: self.new_nodes(nodes),
             replicas: per_shard,

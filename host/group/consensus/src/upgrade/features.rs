@@ -91,6 +91,8 @@ pub enum Feature {
     IncludedPlugins,
     /// Webhooks that name a plugin; trusted notifiers and steering policies, and the use `path` of credentials.
     Notifiers,
+    /// Replica sets, TLS to nodes, and the placement, drains and outages of nodes.
+    ReplicaSets,
 }
 
 impl Feature {
@@ -108,6 +110,7 @@ impl Feature {
             | Self::LineHealth
             | Self::Dnssec
             | Self::Notifiers
+            | Self::ReplicaSets
             | Self::Verification => 2,
         }
     }

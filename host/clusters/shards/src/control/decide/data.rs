@@ -31,7 +31,7 @@ enum DataFinding {
     Overwritten,
     /// The node does not follow its master while slots arrive there.
     MissesImport,
-    /// The node is a replica that has come back with less data.
+    /// The node is a replica that has come back with less data, or that somebody has given another master.
     WentBack,
 }
 
@@ -137,6 +137,15 @@ fn finding(
     let is_replaced = matches!(probed.master(), Some((_, Err(NodeError::Stranger(_)))));
     if node.has_synced && probe.is_linked && goes_back && is_replaced {
         return Some(DataFinding::Overwritten);
+    }
+    if probe.cluster_state == ClusterState::At(version)
+        && probe.is_linked
+        && shard.is_left_by(probe)
+    {
+        return node.has_synced.then_some(DataFinding::WentBack);
+    }
+    if let (ClusterState::Outside, Some(lineage)) = (probe.cluster_state, &probe.lineage) {
+        return (node.has_synced && lineage.keys == 0).then_some(DataFinding::WentBack);
     }
     if probe.cluster_state == ClusterState::Outside {
         // A node that compares histories writes one entry when it starts, so it is empty at 1.

@@ -1,5 +1,6 @@
 //! Automatic failover: replaces masters that are down, or refuse writes.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use portolan_engine::{EngineKind, NodeId, Peer, Probe, WriteRefusal};
@@ -77,8 +78,10 @@ fn replace_absent(
     if !options.automatic_failover {
         return Err(SWITCHED_OFF.into());
     }
-    let (all, down) = (cluster.nodes().count(), health.down());
-    if all > SAFE_MODE_ABOVE && down > all * options.safe_mode_percent as usize / 100 {
+    let (all, down) = unexplained_outages(inputs, master);
+    if cluster.nodes().count() > SAFE_MODE_ABOVE
+        && down > all * options.safe_mode_percent as usize / 100
+    {
         return Err(format!(
             "{down} of {all} nodes do not answer, which points to a network failure (safe mode)"
         ));
@@ -131,6 +134,22 @@ fn replace_absent(
     Ok(())
 }
 
+/// How many nodes safe mode looks at, and how many of them are down. It leaves out drained nodes, and the master's
+/// site if no node there answers: the voters decide whether that site is lost.
+fn unexplained_outages(inputs: &RoundInputs<'_>, master: &Node) -> (usize, usize) {
+    let nodes = || inputs.cluster.nodes().map(|(_, node)| node);
+    let is_beside =
+        |node: &Node| node.placement.site.is_some() && node.placement.site == master.placement.site;
+    let is_site_lost = nodes().all(|node| !is_beside(node) || inputs.health.misses(&node.id) > 0);
+    let counted = || nodes().filter(|node| !(node.is_drained || is_site_lost && is_beside(node)));
+    (
+        counted().count(),
+        counted()
+            .filter(|node| inputs.health.is_down(&node.id))
+            .count(),
+    )
+}
+
 /// A master that answers hands over, so nothing is lost. The error is the reason why it stays.
 fn replace_refusing(
     inputs: &RoundInputs<'_>,
@@ -148,12 +167,14 @@ fn replace_refusing(
             error.reason
         ));
     }
-    let uses_gossip = inputs.cluster.engine.uses_gossip();
+    let uses_gossip = inputs.cluster.uses_gossip();
     let views = &inputs.evidence(shard).views;
-    let fit = shard.copies().find(|(node, theirs)| {
-        let has_all = theirs.is_linked && (uses_gossip || theirs.sequence >= probe.sequence);
+    let fit = shard.copies().filter(|(node, theirs)| {
+        let has_all = theirs.is_linked
+            && (theirs.lineage.is_some() || uses_gossip || theirs.sequence >= probe.sequence);
         has_all && theirs.write_refusal.is_none() && !is_barred(node, theirs, views)
     });
+    let fit = fit.min_by_key(|(node, theirs)| shard.preference(node, theirs));
     let (replica, theirs) = fit.ok_or("no replica has all of its data and can write")?;
     let reason = format!("which refuses writes: {}", error.reason);
     if !uses_gossip && inputs.is_upgraded {
@@ -195,7 +216,9 @@ pub(crate) fn given_up(
 /// Whether a replica's operator does not want it to be chosen as a master.
 pub(crate) fn is_barred(node: &Node, probe: &Probe, views: &BTreeMap<NodeId, Vec<Peer>>) -> bool {
     let mut own = views.get(&node.id).into_iter().flatten();
-    probe.is_barred || own.any(|peer| peer.id == node.id && peer.is_barred)
+    let abstains =
+        !node.is_kept_from_elections && own.any(|peer| peer.id == node.id && peer.is_barred);
+    node.is_barred() || probe.is_barred || abstains
 }
 
 /// The replica of a shard with the most data, and its sequence number; the error says why there is none. A replica
@@ -214,9 +237,13 @@ pub(crate) fn candidate<'a>(
     // The first of equals.
     let best = fit
         .into_iter()
-        .rev()
-        .max_by_key(|(_, probe)| probe.sequence);
+        .min_by_key(|(node, probe)| (Reverse(probe.sequence), shard.preference(node, probe)));
     best.map(|(node, probe)| (node, probe.sequence)).ok_or_else(|| match barred.first() {
+        Some((node, _)) if node.is_barred() => format!(
+            "{} is drained or has the priority 0, and shard {index} has no other replica with its data: resume it, \
+             or give it another priority",
+            node.addr
+        ),
         Some((node, _)) => format!(
             "{} has the priority 0 or `cluster-replica-no-failover`, and shard {index} has no other replica \
              with its data: to promote it all the same, name it as \"preferred_node_id\"",

@@ -53,6 +53,7 @@ pub(crate) fn complete_handover(
     let shard = &cluster.shards[index];
     let handover = shard.handover.clone()?;
     let is_fenced = matches!(master.cluster_state, ClusterState::At(at) if (handover.version..=cluster.version).contains(&at));
+    let is_fenced = is_fenced && (master.is_fenced || cluster.mode.is_sharded());
     // The sequence number of a replica that is not linked may belong to another history.
     let has_all = shard.is_followed_by(successor)
         && successor.is_linked

@@ -20,6 +20,8 @@ const HEARD: Duration = Duration::from_secs(30);
 /// How long a replica may have heard nothing from a master that lives, in seconds. An idle Kvrocks master pings every
 /// two to three seconds, and later on a busy machine.
 const SILENT_S: u64 = 6;
+/// The same for Redis and Valkey. They ping too rarely to wait for that, so only a stream of writes counts.
+const STREAMING_S: u64 = 1;
 
 /// Why a master that is down must not be replaced yet.
 pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> Option<String> {
@@ -37,7 +39,7 @@ pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>)
     let silence = health.silence(&master.id);
     let mut moving = inputs.observation.moving.iter();
     let is_moving = moving.any(|job| job.concerns(cluster, shard.index));
-    if cluster.engine.uses_gossip() && is_moving && silence < MOVING && !evidence.has_ended {
+    if cluster.uses_gossip() && is_moving && silence < MOVING && !evidence.has_ended {
         return Some("slots are moving from or to it, and it may be busy with a large key".into());
     }
     let (replica, _) = shard
@@ -53,9 +55,12 @@ pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>)
 
 /// Whether a replica hears its master, where nodes do not watch one another.
 fn hears_master(replica: &Probe) -> bool {
-    let is_recent = replica
-        .last_contact_s
-        .is_some_and(|ago_s| ago_s <= SILENT_S);
+    let limit_s = if replica.lineage.is_some() {
+        STREAMING_S
+    } else {
+        SILENT_S
+    };
+    let is_recent = replica.last_contact_s.is_some_and(|ago_s| ago_s <= limit_s);
     replica.cluster_state != ClusterState::Gossip && replica.is_linked && is_recent
 }
 

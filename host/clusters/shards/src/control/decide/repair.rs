@@ -7,7 +7,7 @@ use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
 use super::data::was_replaced;
 use super::{RoundInputs, RoundPlan};
 use crate::events::EventKind;
-use crate::model::{Cluster, Node};
+use crate::model::{Cluster, Node, Shard};
 use crate::probed::{ProbeResult, ProbedShard};
 
 /// How many probes in a row a master must have been well before a replica gives up its own data for a copy.
@@ -87,11 +87,21 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
     for shard in cluster.probed(&observation.seen) {
         let master_state = master_state(inputs, shard, plan);
         for (node, seen) in shard.nodes() {
+            if plan.undecided.contains(&node.id) {
+                continue;
+            }
             let probe = seen.as_ref().ok();
             let is_held =
                 probe.is_some_and(|it| it.is_held) || observation.holds.held.contains(&node.id);
             let is_exposed = match seen {
-                Ok(probe) => probe.role == Role::Slave && !probe.is_linked && !probe.is_held,
+                Ok(probe) => {
+                    // Outside cluster mode, one that has forgotten its role would copy its master with the next push.
+                    let has_forgotten =
+                        !cluster.mode.is_sharded() && probe.cluster_state == ClusterState::Outside;
+                    (probe.role == Role::Slave || has_forgotten)
+                        && !probe.is_linked
+                        && !probe.is_held
+                }
                 Err(error) => *error == NodeError::Loading && !is_held,
             };
             let has_data = node.role == Role::Slave && node.has_synced;
@@ -101,13 +111,15 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
             }
             // What it takes now is lost if a replica replaces it.
             let is_fenced = observation.holds.fenced.contains_key(&node.id);
-            if plan.unchecked.contains(&node.id) && !is_fenced && !cluster.engine.uses_gossip() {
+            if plan.unchecked.contains(&node.id) && !is_fenced && !cluster.uses_gossip() {
                 repairs.push((node.clone(), Repair::Fence));
                 continue;
             }
             // One that stays although it has lost data goes on serving.
             let stays = shard.shard.loss.is_some()
-                && probe.is_some_and(|it| it.cluster_state != ClusterState::Outside);
+                && probe.is_some_and(|it| {
+                    it.cluster_state != ClusterState::Outside || !cluster.mode.is_sharded()
+                });
             let is_unchecked =
                 node.role == Role::Master && master_state == MasterState::Suspect && !stays;
             let Some(probe) = probe.filter(|_| is_current && !is_unchecked) else {
@@ -202,6 +214,17 @@ fn need(
         ClusterState::Outside => Need::Push,
         ClusterState::At(version) if version < cluster.version => Need::Push,
         ClusterState::At(version) if version > cluster.version => Need::Explain,
+        ClusterState::At(_) if !cluster.mode.is_sharded() => {
+            // Its probe shows all that it knows.
+            let differs = |shard: &Shard| {
+                shard.is_left_by(probe)
+                    || probe.is_fenced != (shard.is_handing_over() && node.role == Role::Master)
+            };
+            match is_odd || cluster.shards.iter().any(differs) {
+                true => Need::Push,
+                false => Need::Nothing,
+            }
+        }
         ClusterState::At(_) if compare || is_odd => Need::Compare,
         // A node that misses a master may look for it at an old address.
         ClusterState::Gossip

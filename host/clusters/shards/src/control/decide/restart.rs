@@ -4,7 +4,9 @@
 //! A master whose history went back has failed, and the replica with the most data replaces it at once. No vote is
 //! needed: the evidence is what the nodes have said, not their silence.
 
-use portolan_engine::{Lineage, LogComparison, NodeError, Probe};
+use std::cmp::Reverse;
+
+use portolan_engine::{ClusterState, Lineage, LogComparison, NodeError, Probe, Role};
 
 use super::failover::SWITCHED_OFF;
 use super::{RoundInputs, RoundPlan, given_up, is_barred};
@@ -155,7 +157,10 @@ fn awaits_replica(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
         _ if !node.has_synced || node.needs_resync => false,
         Err(NodeError::Loading) => true,
         Err(error) => error.is_absence() && !inputs.health.is_down(&node.id),
-        Ok(_) => false,
+        // It is held and made a replica first.
+        Ok(probe) => {
+            !inputs.cluster.mode.is_sharded() && probe.cluster_state == ClusterState::Outside
+        }
     })
 }
 
@@ -171,11 +176,13 @@ fn replace(
     } = inputs;
     let (index, views) = (shard.index, &inputs.evidence(shard).views);
     let is_fit = |it: &ReplicaAhead<'_>| !is_barred(it.node, it.probe, views);
-    let Some(best) = ahead
-        .iter()
-        .rev()
-        .max_by_key(|it| (is_fit(it), it.probe.sequence))
-    else {
+    let Some(best) = ahead.iter().rev().max_by_key(|it| {
+        (
+            is_fit(it),
+            it.probe.sequence,
+            Reverse(shard.preference(it.node, it.probe)),
+        )
+    }) else {
         return;
     };
     let (count, unit) = best.missing;
@@ -186,6 +193,8 @@ fn replace(
     let lead = probe.sequence.saturating_sub(best.probe.sequence);
     let refusal = if !options.automatic_failover {
         Some(SWITCHED_OFF)
+    } else if best.node.is_drained {
+        Some("that replica is drained")
     } else if !is_fit(best) {
         Some("that replica has the priority 0 or `cluster-replica-no-failover`")
     } else if options
@@ -244,6 +253,7 @@ fn replace(
                 }
             }
         }
+        Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
         Some(lineage) if !lineage.is_logged && lineage.unsaved > 0 => {
             let cause = format!(
                 "{} took them after it came back with less data",
@@ -320,7 +330,14 @@ fn replica_ahead<'a>(
             if has_grown && moving.any(|job| job.concerns(inputs.cluster, shard.index)) {
                 return None;
             }
-            let missing = more_by_lineage((ours, known), (theirs, probe.sequence));
+            // A master that was started as a replica has kept the history of its snapshot.
+            let is_same = !inputs.cluster.mode.is_sharded()
+                && master.role == Role::Slave
+                && ours.id == theirs.id;
+            let missing = match is_same {
+                true => Some((probe.sequence.saturating_sub(master.sequence), "bytes")),
+                false => more_by_lineage((ours, known), (theirs, probe.sequence)),
+            };
             (missing.filter(|_| !probe.is_linked)?, 0)
         }
         _ => {

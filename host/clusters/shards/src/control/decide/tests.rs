@@ -1,5 +1,7 @@
 //! Whole decisions, over several rounds.
 
+mod placement;
+
 use std::time::Duration;
 
 use portolan_engine::{

@@ -56,7 +56,7 @@ impl Migrator<'_> {
             return (next, vec![]);
         };
         // Nodes that gossip have moved the slots already.
-        let source_has_keys = !cluster.engine.uses_gossip();
+        let source_has_keys = !cluster.uses_gossip();
         if source_has_keys
             && shard
                 .loss

@@ -91,12 +91,12 @@ impl Migrator<'_> {
         let (Some(source), Some(target)) = masters else {
             return NextStep::GiveUp("source or target has no master".into());
         };
-        let transfer = match self.nodes.transfer(job, part, source, target) {
+        let transfer = match self.nodes.transfer(cluster, job, part, source, target) {
             Ok(transfer) => transfer,
             Err(error) => return NextStep::Retry(error.to_string()),
         };
         let ends = Endpoints { transfer, from, to };
-        let engine = self.nodes.engines.of(cluster.engine);
+        let engine = self.nodes.engine(cluster);
         let next = match job.state {
             JobState::Queued => self.prepare(cluster, job, &ends).await,
             JobState::Starting => self.start(cluster, job, &ends).await,
@@ -106,7 +106,7 @@ impl Migrator<'_> {
         };
         // If slots move one by one, those that moved before the failure stay where they are.
         let has_failed = matches!(next, NextStep::Retry(_) | NextStep::GiveUp(_));
-        if has_failed && cluster.engine.uses_gossip() {
+        if has_failed && cluster.uses_gossip() {
             let moved = moved(engine, &ends.transfer).await;
             if let Ok(slots) = moved
                 && !slots.is_empty()
@@ -116,7 +116,7 @@ impl Migrator<'_> {
         }
         if has_failed
             && job.state.is_under_way()
-            && !cluster.engine.uses_gossip()
+            && !cluster.uses_gossip()
             && let Some(reason) = self.unsettled(cluster, job, &ends.transfer).await
         {
             return NextStep::Wait(reason);
@@ -127,7 +127,7 @@ impl Migrator<'_> {
     /// Checks what both ends remember before the migration starts.
     async fn prepare(&self, cluster: &Cluster, job: &Job, ends: &Endpoints) -> NextStep {
         let Endpoints { transfer, from, to } = ends;
-        let engine = self.nodes.engines.of(cluster.engine);
+        let engine = self.nodes.engine(cluster);
         let was_there = match arrived(engine, job, ends).await {
             Ok(Arrived::Now(next)) => return next,
             Ok(Arrived::Not { was_there }) => was_there,
@@ -168,7 +168,7 @@ impl Migrator<'_> {
     }
 
     async fn start(&self, cluster: &Cluster, job: &Job, ends: &Endpoints) -> NextStep {
-        let engine = self.nodes.engines.of(cluster.engine);
+        let engine = self.nodes.engine(cluster);
         // A previous leader may have started the migration and died before it stored that.
         match arrived(engine, job, ends).await {
             Ok(Arrived::Now(next)) => return next,
@@ -236,11 +236,11 @@ impl Migrator<'_> {
         ends: &Endpoints,
         holder: &NodeId,
     ) -> NextStep {
-        let engine = self.nodes.engines.of(cluster.engine);
+        let engine = self.nodes.engine(cluster);
         let at = cluster.shards.iter().position(|shard| has(shard, holder));
         let master = at.and_then(|at| cluster.shards[at].master());
         if let (Some(at), Some(master)) = (at, master)
-            && let Ok(access) = self.nodes.passwords.access(master)
+            && let Ok(access) = self.nodes.secrets.access(cluster, master)
         {
             let transfer = Transfer {
                 target: access,
@@ -266,12 +266,12 @@ impl Migrator<'_> {
 
     /// Checks a running migration.
     async fn poll(&self, cluster: &Cluster, job: &Job, ends: &Endpoints) -> NextStep {
-        let engine = self.nodes.engines.of(cluster.engine);
+        let engine = self.nodes.engine(cluster);
         let source = &ends.transfer.source.addr;
         let (status, is_silent) = match engine.poll_migration(&ends.transfer).await {
             Ok(status) => (status, None),
             // It has come back without its topology. Its keys may have left all the same.
-            Err(NodeError::Refused(_)) if !cluster.engine.uses_gossip() => (None, None),
+            Err(NodeError::Refused(_)) if !cluster.uses_gossip() => (None, None),
             Err(NodeError::Refused(reason)) => {
                 return NextStep::Retry(format!("{source}: {reason}"));
             }
@@ -344,7 +344,7 @@ impl Migrator<'_> {
             return false;
         };
         let is_master = *holder == ends.transfer.target_id;
-        if is_master && shard.loss.is_none() || cluster.engine.uses_gossip() {
+        if is_master && shard.loss.is_none() || cluster.uses_gossip() {
             return true;
         }
         let Ok(probe) = self.nodes.probe(cluster, node).await else {
@@ -369,10 +369,11 @@ impl Migrator<'_> {
             return done;
         }
         let master = cluster.shards[to].master();
-        let Some(Ok(access)) = master.map(|master| self.nodes.passwords.access(master)) else {
+        let Some(Ok(access)) = master.map(|master| self.nodes.secrets.access(cluster, master))
+        else {
             return done;
         };
-        let engine = self.nodes.engines.of(cluster.engine);
+        let engine = self.nodes.engine(cluster);
         match engine.write_forbidden_slots(&access, job.slots).await {
             Ok(Some(slots)) => NextStep::WriteForbidden(slots),
             // A node that was restarted no longer forbids writes.

@@ -28,7 +28,7 @@ impl Migrator<'_> {
 
     /// The master of a shard as it is now; none if it does not answer, or nothing depends on that.
     pub(super) async fn receiver(&self, cluster: &Cluster, index: usize) -> Option<ImportProcess> {
-        let is_needed = !cluster.engine.uses_gossip() && self.store.is_upgraded();
+        let is_needed = !cluster.uses_gossip() && self.store.is_upgraded();
         let master = cluster.shards[index].master().filter(|_| is_needed)?;
         let probe = self.nodes.probe(cluster, master).await.ok()?;
         Some(ImportProcess {
@@ -48,8 +48,11 @@ impl Migrator<'_> {
         let has_failed = async {
             let (from, to) = job.ends(cluster).filter(|_| job.state.is_under_way())?;
             let (source, target) = (cluster.shards[from].master()?, cluster.shards[to].master()?);
-            let transfer = self.nodes.transfer(job, job.slots, source, target).ok()?;
-            let engine = self.nodes.engines.of(cluster.engine);
+            let transfer = self
+                .nodes
+                .transfer(cluster, job, job.slots, source, target)
+                .ok()?;
+            let engine = self.nodes.engine(cluster);
             let last = engine.poll_migration(&transfer);
             let last = self.nodes.in_time(cluster, last).await.ok()??;
             let is_ours = job.source.as_ref() == Some(&source.id) && last.slots == job.slots;

@@ -28,7 +28,7 @@ impl Migrator<'_> {
         job: &Job,
         transfer: &Transfer,
     ) -> Option<String> {
-        let engine = self.nodes.engines.of(cluster.engine);
+        let engine = self.nodes.engine(cluster);
         let target = &transfer.target.addr;
         let reason = match engine.arrival(transfer).await {
             Ok(Arrival::Open) => {
@@ -86,15 +86,15 @@ impl Migrator<'_> {
         job: &Job,
         next: &NextStep,
     ) -> Option<NewEvent> {
-        if !matches!(next, NextStep::Move { .. }) || job.slot_only || cluster.engine.uses_gossip() {
+        if !matches!(next, NextStep::Move { .. }) || job.slot_only || cluster.uses_gossip() {
             return None;
         }
         let target = cluster.shards[cluster.index_of(job.target)?].master()?;
         let transfer = self
             .nodes
-            .transfer(job, job.slots, source(cluster, job)?, target)
+            .transfer(cluster, job, job.slots, source(cluster, job)?, target)
             .ok()?;
-        let was_sent = self.nodes.engines.of(cluster.engine).was_sent(&transfer);
+        let was_sent = self.nodes.engine(cluster).was_sent(&transfer);
         if self.nodes.in_time(cluster, was_sent).await == Ok(true)
             || self.is_withheld(cluster, job).await
         {
@@ -119,13 +119,13 @@ impl Migrator<'_> {
         job: &Job,
         next: &NextStep,
     ) -> Option<&'a NodeId> {
-        if !matches!(next, NextStep::Move { .. }) || cluster.engine.uses_gossip() {
+        if !matches!(next, NextStep::Move { .. }) || cluster.uses_gossip() {
             return None;
         }
         let mut nodes = cluster.nodes().map(|(_, node)| node);
         let sender =
             nodes.find(|it| Some(&it.id) == job.source.as_ref() && it.role == Role::Slave)?;
-        let engine = self.nodes.engines.of(cluster.engine);
+        let engine = self.nodes.engine(cluster);
         let may_be_replica = match self.nodes.probe(cluster, sender).await {
             Ok(probe) => probe.role == Role::Slave,
             Err(_) => !engine.has_ended(&sender.addr).await,

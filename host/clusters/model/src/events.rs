@@ -47,11 +47,15 @@ pub enum EventKind {
     ShardAdded,
     /// A shard was removed.
     ShardRemoved,
+    /// A node was taken out of service.
+    NodeDrained,
+    /// A node is in service again.
+    NodeResumed,
 }
 
 impl EventKind {
     /// Whether an operator should look.
-    pub(crate) fn is_trouble(self) -> bool {
+    pub fn is_trouble(self) -> bool {
         matches!(
             self,
             Self::NodeDown
@@ -65,7 +69,7 @@ impl EventKind {
     }
 
     /// The nearest kind that members of the first release can read.
-    pub(crate) fn in_first_release(self) -> Self {
+    pub fn in_first_release(self) -> Self {
         match self {
             Self::WritesLost => Self::Conflict,
             Self::NodeAdded | Self::NodeRemoved | Self::ShardAdded | Self::ShardRemoved => {
@@ -84,10 +88,10 @@ impl fmt::Display for EventKind {
 }
 
 /// An event that is not stored yet.
-pub(crate) type NewEvent = (EventKind, String);
+pub type NewEvent = (EventKind, String);
 
 /// The event that counts lost writes. `amount` is such as "at least 12 writes".
-pub(crate) fn writes_lost(index: usize, amount: &str, cause: &str) -> NewEvent {
+pub fn writes_lost(index: usize, amount: &str, cause: &str) -> NewEvent {
     let text = format!("shard {index} has lost {amount}: {cause}");
     (EventKind::WritesLost, text)
 }

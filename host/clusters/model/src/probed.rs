@@ -3,22 +3,26 @@
 use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
 
 use crate::model::{Cluster, Node, Shard};
+use crate::placement::DEFAULT_PRIORITY;
 
 /// The result of probing a node.
-pub(crate) type ProbeResult = Result<Probe, NodeError>;
+pub type ProbeResult = Result<Probe, NodeError>;
 
 /// A shard, and what its nodes have answered.
 #[derive(Clone, Copy)]
-pub(crate) struct ProbedShard<'a> {
+pub struct ProbedShard<'a> {
     /// Its index in the cluster.
-    pub(crate) index: usize,
-    pub(crate) shard: &'a Shard,
+    pub index: usize,
+    /// The shard as it is stored.
+    pub shard: &'a Shard,
+    /// The cluster that it belongs to.
+    pub cluster: &'a Cluster,
     seen: &'a [ProbeResult],
 }
 
 impl Cluster {
     /// The shards with their probes; `seen` is in the order of [`Cluster::nodes`].
-    pub(crate) fn probed<'a>(
+    pub fn probed<'a>(
         &'a self,
         mut seen: &'a [ProbeResult],
     ) -> impl Iterator<Item = ProbedShard<'a>> {
@@ -31,6 +35,7 @@ impl Cluster {
                 Some(ProbedShard {
                     index,
                     shard,
+                    cluster: self,
                     seen: own,
                 })
             })
@@ -38,25 +43,38 @@ impl Cluster {
 }
 
 impl<'a> ProbedShard<'a> {
-    pub(crate) fn nodes(self) -> impl Iterator<Item = (&'a Node, &'a ProbeResult)> {
+    /// All nodes, with their probes.
+    pub fn nodes(self) -> impl Iterator<Item = (&'a Node, &'a ProbeResult)> {
         self.shard.nodes.iter().zip(self.seen)
     }
 
-    pub(crate) fn node(self, id: &NodeId) -> Option<(&'a Node, &'a ProbeResult)> {
+    /// The node with this id.
+    pub fn node(self, id: &NodeId) -> Option<(&'a Node, &'a ProbeResult)> {
         self.nodes().find(|(node, _)| node.id == *id)
     }
 
-    pub(crate) fn master(self) -> Option<(&'a Node, &'a ProbeResult)> {
+    /// The node that should be the master.
+    pub fn master(self) -> Option<(&'a Node, &'a ProbeResult)> {
         self.nodes().find(|(node, _)| node.role == Role::Master)
     }
 
+    /// Orders replicas with the same data: the least becomes the master.
+    pub fn preference(self, node: &Node, probe: &Probe) -> (bool, u32) {
+        let home = &self.cluster.settings.home_site;
+        let priority = node.placement.priority.or(probe.priority);
+        (
+            home.is_some() && node.placement.site != *home,
+            priority.unwrap_or(DEFAULT_PRIORITY),
+        )
+    }
+
     /// The nodes that should be replicas.
-    pub(crate) fn replicas(self) -> impl Iterator<Item = (&'a Node, &'a ProbeResult)> {
+    pub fn replicas(self) -> impl Iterator<Item = (&'a Node, &'a ProbeResult)> {
         self.nodes().filter(|(node, _)| node.role == Role::Slave)
     }
 
     /// The replicas that answer as replicas.
-    pub(crate) fn answering(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
+    pub fn answering(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
         let answers = self
             .replicas()
             .filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
@@ -64,14 +82,14 @@ impl<'a> ProbedShard<'a> {
     }
 
     /// The replicas that follow the shard's master, and are not known to have writes of their own.
-    pub(crate) fn followers(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
+    pub fn followers(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
         self.answering()
             .filter(move |(node, probe)| !node.needs_resync && self.shard.is_followed_by(probe))
     }
 
     /// The replicas whose data is a part of the shard's history: they follow its master, and were seen with all of
     /// its data.
-    pub(crate) fn copies(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
+    pub fn copies(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
         self.followers().filter(|(node, _)| node.has_synced)
     }
 }
@@ -79,12 +97,20 @@ impl<'a> ProbedShard<'a> {
 impl Shard {
     /// Whether a node is a replica that knows of this shard's last change of master. Only then can its sequence
     /// number be compared with the master's: a former master can have a history of its own.
-    pub(crate) fn is_followed_by(&self, probe: &Probe) -> bool {
+    pub fn is_followed_by(&self, probe: &Probe) -> bool {
         let has_topology = match probe.cluster_state {
             ClusterState::Outside => false,
             ClusterState::At(version) => version >= self.forks.newest(),
             ClusterState::Gossip => true,
         };
-        has_topology && probe.role == Role::Slave
+        has_topology && probe.role == Role::Slave && !self.is_left_by(probe)
+    }
+
+    /// Whether a node outside cluster mode follows another server than this shard's master.
+    pub fn is_left_by(&self, probe: &Probe) -> bool {
+        probe
+            .follows
+            .as_ref()
+            .is_some_and(|theirs| self.master().is_none_or(|master| master.addr != *theirs))
     }
 }

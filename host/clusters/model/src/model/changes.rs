@@ -3,7 +3,9 @@
 
 use std::collections::{HashSet, VecDeque};
 
-use portolan_engine::{EngineKind, NodeAddr, NodeId, Role, SLOTS, SlotSet, even_split};
+use portolan_engine::{
+    ClusterMode, EngineKind, NodeAddr, NodeId, Role, SLOTS, SlotSet, even_split,
+};
 
 use super::{Cluster, Handover, NewNode, Node, Shard};
 use crate::error::ShardsError;
@@ -15,7 +17,7 @@ const REMOVED_KEPT: usize = 64;
 impl Cluster {
     /// A new cluster. Each `per_shard` consecutive nodes form a shard, with the first one as its master. The
     /// shards own equal parts of all slots.
-    pub(crate) fn lay_out(
+    pub fn lay_out(
         engine: EngineKind,
         nodes: Vec<NewNode>,
         per_shard: usize,
@@ -51,7 +53,7 @@ impl Cluster {
     }
 
     /// A cluster with these shards, which get their ids here.
-    pub(crate) fn of(engine: EngineKind, version: u64, mut shards: Vec<Shard>) -> Self {
+    pub fn of(engine: EngineKind, version: u64, mut shards: Vec<Shard>) -> Self {
         let mut next_shard = 0;
         for shard in &mut shards {
             shard.id = next_shard;
@@ -66,11 +68,14 @@ impl Cluster {
             leaving: vec![],
             settings: ClusterSettings::default(),
             automatic: None,
+            mode: ClusterMode::Sharded,
+            sealed_tls: None,
+            min_replicas: None,
         }
     }
 
     /// Replaces the shards with those that the nodes report, at a version above both.
-    pub(crate) fn adopt(&mut self, version: u64, shards: Vec<Shard>) {
+    pub fn adopt(&mut self, version: u64, shards: Vec<Shard>) {
         let mut former = std::mem::take(&mut self.shards);
         for mut shard in shards {
             let is_same = |old: &Shard| {
@@ -100,6 +105,9 @@ impl Cluster {
                             node.has_synced = old.has_synced && old.role == node.role;
                             node.synced_at = old.synced_at;
                             node.is_volatile = old.is_volatile;
+                            node.placement = old.placement.clone();
+                            node.is_drained = old.is_drained;
+                            node.is_kept_from_elections = old.is_kept_from_elections;
                         }
                     }
                 }
@@ -117,19 +125,19 @@ impl Cluster {
 
     /// Publishes the same topology under the next version, so that nodes that have other content at this
     /// version accept it.
-    pub(crate) fn bump_version(&mut self) {
+    pub fn bump_version(&mut self) {
         self.version = self.next_version();
     }
 
     /// The version of the next change. It is above the version of every node, because a node ignores lower
     /// ones.
-    pub(crate) fn next_version(&self) -> u64 {
+    pub fn next_version(&self) -> u64 {
         let ahead = self.nodes().filter_map(|(_, node)| node.version_ahead);
         ahead.fold(self.version, u64::max) + 1
     }
 
     /// Moves slots from the shard that owns them to another one.
-    pub(crate) fn move_slots(&mut self, slots: &SlotSet, from: usize, to: usize) {
+    pub fn move_slots(&mut self, slots: &SlotSet, from: usize, to: usize) {
         for range in slots.ranges() {
             self.shards[from].slots.remove(*range);
             self.shards[to].slots.insert(*range);
@@ -138,7 +146,7 @@ impl Cluster {
     }
 
     /// Adds a shard without slots; the first node is its master.
-    pub(crate) fn add_shard(&mut self, nodes: Vec<NewNode>) -> Result<(), ShardsError> {
+    pub fn add_shard(&mut self, nodes: Vec<NewNode>) -> Result<(), ShardsError> {
         if nodes.is_empty() {
             return Err(ShardsError::invalid(
                 "nodes",
@@ -157,7 +165,7 @@ impl Cluster {
     }
 
     /// Removes a shard that owns no slots. The shards after it move up.
-    pub(crate) fn remove_shard(&mut self, index: usize) -> Result<Shard, ShardsError> {
+    pub fn remove_shard(&mut self, index: usize) -> Result<Shard, ShardsError> {
         let shard = self.shard(index)?;
         if !shard.slots.is_empty() {
             return Err(ShardsError::Conflict(format!(
@@ -177,12 +185,7 @@ impl Cluster {
     }
 
     /// Adds a node to a shard.
-    pub(crate) fn add_node(
-        &mut self,
-        index: usize,
-        node: NewNode,
-        role: Role,
-    ) -> Result<(), ShardsError> {
+    pub fn add_node(&mut self, index: usize, node: NewNode, role: Role) -> Result<(), ShardsError> {
         let shard = self.shard_mut(index)?;
         if role == Role::Master && shard.master().is_some() {
             return Err(ShardsError::Conflict(format!(
@@ -196,7 +199,7 @@ impl Cluster {
     }
 
     /// Removes a replica from a shard.
-    pub(crate) fn remove_node(&mut self, index: usize, id: &NodeId) -> Result<Node, ShardsError> {
+    pub fn remove_node(&mut self, index: usize, id: &NodeId) -> Result<Node, ShardsError> {
         let shard = self.shard_mut(index)?;
         let at = shard
             .nodes
@@ -211,12 +214,13 @@ impl Cluster {
         }
         let node = shard.nodes.remove(at);
         self.note_removed([node.id.clone()]);
+        self.fit_min_replicas(index);
         self.version = self.next_version();
         Ok(node)
     }
 
     /// Records removed nodes.
-    pub(crate) fn note_removed(&mut self, ids: impl IntoIterator<Item = NodeId>) {
+    pub fn note_removed(&mut self, ids: impl IntoIterator<Item = NodeId>) {
         self.removed.extend(ids);
         while self.removed.len() > REMOVED_KEPT {
             self.removed.pop_front();
@@ -235,7 +239,7 @@ impl Cluster {
     }
 
     /// Changes what is known of a node, without a new version.
-    pub(crate) fn change_node(&mut self, id: &NodeId, change: impl FnOnce(&mut Node)) {
+    pub fn change_node(&mut self, id: &NodeId, change: impl FnOnce(&mut Node)) {
         let mut nodes = self.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         if let Some(node) = nodes.find(|node| node.id == *id) {
             change(node);
@@ -243,7 +247,7 @@ impl Cluster {
     }
 
     /// Changes the address of a node.
-    pub(crate) fn readdress(&mut self, id: &NodeId, addr: NodeAddr) -> Result<(), ShardsError> {
+    pub fn readdress(&mut self, id: &NodeId, addr: NodeAddr) -> Result<(), ShardsError> {
         let mut nodes = self.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         let node = nodes
             .find(|node| node.id == *id)
@@ -257,7 +261,7 @@ impl Cluster {
 
     /// Makes a replica of a shard its master, and the master a replica. `sequence` is the replica's sequence
     /// number, for engines whose nodes do not compare histories.
-    pub(crate) fn promote(
+    pub fn promote(
         &mut self,
         index: usize,
         id: &NodeId,
@@ -272,7 +276,7 @@ impl Cluster {
             if node.id == *id {
                 node.role = Role::Master;
                 node.synced_at = version;
-                node.shared_up_to = None;
+                (node.shared_up_to, node.outage) = (None, None);
             } else if node.role == Role::Master {
                 node.role = Role::Slave;
                 (node.has_synced, node.strayed_at) = (false, 0);
@@ -285,13 +289,15 @@ impl Cluster {
         if let Some(sequence) = sequence {
             shard.forks.add(version, sequence);
         }
+        // No replica follows the new master yet.
+        self.min_replicas = self.min_replicas.and(Some(0));
         self.version = version;
         Ok(())
     }
 
     /// Records that the history of a former master is its own from `shared` on, whatever its sequence number is. In a
     /// group that cannot store that yet, the node is resynchronised in any case.
-    pub(crate) fn doubt_history(&mut self, id: &NodeId, shared: u64, is_upgraded: bool) {
+    pub fn doubt_history(&mut self, id: &NodeId, shared: u64, is_upgraded: bool) {
         self.change_node(id, |node| match is_upgraded {
             true => node.shared_up_to = Some(shared),
             false => node.require_resync(),
@@ -299,13 +305,7 @@ impl Cluster {
     }
 
     /// Fences the master of a shard, so that the replica `to` can take over without a loss.
-    pub(crate) fn begin_handover(
-        &mut self,
-        index: usize,
-        to: &NodeId,
-        timeout_ms: u64,
-        reason: String,
-    ) {
+    pub fn begin_handover(&mut self, index: usize, to: &NodeId, timeout_ms: u64, reason: String) {
         self.version = self.next_version();
         self.shards[index].handover = Some(Handover {
             to: to.clone(),
@@ -315,15 +315,35 @@ impl Cluster {
         });
     }
 
+    /// Has the master of a replica set require as many replicas as the operator allows, but no more than follow it. So
+    /// it stops taking writes only where it is cut off from the leader as well as from its replicas.
+    pub fn fit_min_replicas(&mut self, index: usize) {
+        let shard = &self.shards[index];
+        let following = shard
+            .nodes
+            .iter()
+            .filter(|node| node.serves_reads() && node.synced_at >= shard.forks.newest());
+        let following = u32::try_from(following.count()).unwrap_or(u32::MAX);
+        let allowed = self
+            .settings
+            .min_replicas_to_write
+            .or(self.min_replicas.and(Some(0)));
+        let required = allowed.map(|allowed| allowed.min(following));
+        if required != self.min_replicas {
+            self.min_replicas = required;
+            self.bump_version();
+        }
+    }
+
     /// Gives a fenced master its slots back.
-    pub(crate) fn abort_handover(&mut self, index: usize) {
+    pub fn abort_handover(&mut self, index: usize) {
         self.shards[index].handover = None;
         self.version = self.next_version();
     }
 
     /// Reverts the failover to the node `id`, which has not taken over. Returns the old master; none if
     /// something else has changed since.
-    pub(crate) fn revert_failover(&mut self, index: usize, id: &NodeId) -> Option<Node> {
+    pub fn revert_failover(&mut self, index: usize, id: &NodeId) -> Option<Node> {
         let shard = self.shards.get_mut(index)?;
         let replaced = shard.replaced.clone().filter(|_| shard.is_switching)?;
         if shard.master().is_none_or(|master| master.id != *id) {
@@ -466,7 +486,7 @@ mod tests {
         // In reverse order, with one more shard, and with the nodes of the first shard swapped.
         let mut shards: Vec<Shard> = cluster.shards.iter().rev().cloned().collect();
         for shard in &mut shards {
-            (shard.id, shard.traits) = (99, crate::ShardTraits::default());
+            (shard.id, shard.traits) = (99, crate::model::ShardTraits::default());
         }
         shards[1].nodes[0].role = Role::Slave;
         shards[1].nodes[1].role = Role::Master;

@@ -13,7 +13,7 @@ use crate::model::Cluster;
 /// How many finished migrations are kept.
 const KEPT: usize = 100;
 /// After this many failures, a migration waits for an operator.
-pub(crate) const MAX_ATTEMPTS: u32 = 5;
+pub const MAX_ATTEMPTS: u32 = 5;
 /// A migration that runs longer than this lets others pass, in milliseconds.
 const SLOW_MS: u64 = 300_000;
 /// The pause after the first failure, in milliseconds. It doubles with each further one.
@@ -53,7 +53,7 @@ impl JobState {
     }
 
     /// Whether it is in a final state.
-    pub(crate) fn is_over(self) -> bool {
+    pub fn is_over(self) -> bool {
         matches!(self, Self::Done | Self::Cancelled)
     }
 }
@@ -91,35 +91,37 @@ pub struct Job {
     /// When it ended.
     pub ended_at_ms: Option<u64>,
     /// The earliest time of the next attempt.
-    pub(crate) not_before_ms: u64,
+    pub not_before_ms: u64,
     /// The master that was last asked to send the slots.
     #[serde(default)]
-    pub(crate) source: Option<NodeId>,
+    pub source: Option<NodeId>,
     /// Whether, before the last attempt, either end remembered an earlier migration of the same slots to this
     /// target.
     #[serde(default)]
-    pub(crate) was_there: bool,
+    pub was_there: bool,
     /// Whether it starts although no replica of the target follows its master.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
     /// The target as it was when the last attempt began, until it is known how that attempt ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
-    pub(crate) receiver: Option<ImportProcess>,
+    pub receiver: Option<ImportProcess>,
 }
 
 /// The process to which a migration sends its keys. No other one knows whether they have all arrived.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ImportProcess {
-    pub(crate) id: NodeId,
-    pub(crate) process: Option<String>,
+pub struct ImportProcess {
+    /// The node's id.
+    pub id: NodeId,
+    /// Its process.
+    pub process: Option<String>,
     /// Its sequence number before the first key.
-    pub(crate) sequence: u64,
+    pub sequence: u64,
 }
 
 impl Job {
     /// Enters another state.
-    pub(crate) fn enter(&mut self, state: JobState) {
+    pub fn enter(&mut self, state: JobState) {
         self.state = state;
         if state.is_over() {
             self.ended_at_ms = Some(now_ms());
@@ -128,26 +130,26 @@ impl Job {
     }
 
     /// Whether it has run so long that others should not wait for it.
-    pub(crate) fn is_slow(&self, now_ms: u64) -> bool {
+    pub fn is_slow(&self, now_ms: u64) -> bool {
         let since = self.started_at_ms.unwrap_or(now_ms);
         self.state.is_under_way() && now_ms.saturating_sub(since) > SLOW_MS
     }
 
     /// The indexes of the shards between which its keys are moving; none once the slots have their new owner.
-    pub(crate) fn ends(&self, cluster: &Cluster) -> Option<(usize, usize)> {
+    pub fn ends(&self, cluster: &Cluster) -> Option<(usize, usize)> {
         let to = cluster.index_of(self.target)?;
         let rest = cluster.remaining_slots(self.slots, to);
         Some((cluster.owner(*rest.ranges().first()?)?, to))
     }
 
     /// Whether its slots come from a shard or go to it.
-    pub(crate) fn concerns(&self, cluster: &Cluster, index: usize) -> bool {
+    pub fn concerns(&self, cluster: &Cluster, index: usize) -> bool {
         let from = self.ends(cluster).map(|(from, _)| from);
         from == Some(index) || cluster.index_of(self.target) == Some(index)
     }
 
     /// Records its progress.
-    pub(crate) fn progressed(&mut self, keys: Option<u64>, bytes_left: Option<u64>) {
+    pub fn progressed(&mut self, keys: Option<u64>, bytes_left: Option<u64>) {
         if let Some(keys) = keys {
             self.keys_moved = Some(self.keys_moved.unwrap_or(0) + keys);
         }
@@ -155,7 +157,7 @@ impl Job {
     }
 
     /// Records a failure: another attempt follows later, or none.
-    pub(crate) fn failed(&mut self, reason: String, now_ms: u64) {
+    pub fn failed(&mut self, reason: String, now_ms: u64) {
         self.attempts += 1;
         self.reason = Some(reason);
         if self.attempts < MAX_ATTEMPTS {
@@ -184,7 +186,8 @@ pub struct JobView {
 }
 
 impl JobView {
-    pub(crate) fn of(job: Job, now_ms: u64) -> Self {
+    /// A migration as it is at this time.
+    pub fn of(job: Job, now_ms: u64) -> Self {
         let (total, done) = (job.slots.count(), job.slots_done);
         let until = job.ended_at_ms.unwrap_or(now_ms);
         let ms = job
@@ -212,20 +215,22 @@ impl JobView {
 
 /// A cluster's migrations, oldest first. One runs at a time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Migrations {
+pub struct Migrations {
     next: u64,
-    pub(crate) jobs: VecDeque<Job>,
+    /// Oldest first.
+    pub jobs: VecDeque<Job>,
 }
 
 impl Document for Migrations {}
 
 impl Migrations {
-    pub(crate) fn get_mut(&mut self, id: u64) -> Option<&mut Job> {
+    /// The migration with this id.
+    pub fn get_mut(&mut self, id: u64) -> Option<&mut Job> {
         self.jobs.iter_mut().find(|job| job.id == id)
     }
 
     /// The job whose turn it is: the one that is running, otherwise the first that may begin.
-    pub(crate) fn current(&self, now_ms: u64) -> Option<&Job> {
+    pub fn current(&self, now_ms: u64) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
         jobs.clone()
             .find(|job| job.state.is_under_way())
@@ -236,7 +241,7 @@ impl Migrations {
 
     /// The jobs that take turns: the current one, and the slow ones. A job that is not running yet passes
     /// slow ones only if it does not involve their shards.
-    pub(crate) fn due(&self, cluster: &Cluster, now_ms: u64) -> Vec<&Job> {
+    pub fn due(&self, cluster: &Cluster, now_ms: u64) -> Vec<&Job> {
         let slow = self.jobs.iter().filter(|job| job.is_slow(now_ms));
         let mut due: Vec<&Job> = slow.collect();
         let shards = |job: &Job| [cluster.owner(job.slots), cluster.index_of(job.target)];
@@ -259,13 +264,13 @@ impl Migrations {
     }
 
     /// An unfinished job that involves these slots.
-    pub(crate) fn about(&self, slots: SlotRange) -> Option<&Job> {
+    pub fn about(&self, slots: SlotRange) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
         jobs.find(|job| !job.state.is_over() && job.slots.overlaps(slots))
     }
 
     /// An unfinished job with this shard as its target.
-    pub(crate) fn towards(&self, shard: u64) -> Option<&Job> {
+    pub fn towards(&self, shard: u64) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
         jobs.find(|job| !job.state.is_over() && job.target == shard)
     }
@@ -296,13 +301,13 @@ impl Migrations {
     }
 
     /// Adds a migration in front of all others.
-    pub(crate) fn add_first(&mut self, slots: SlotRange, target: u64) {
+    pub fn add_first(&mut self, slots: SlotRange, target: u64) {
         let job = self.job(slots, target, false);
         self.jobs.push_front(job);
     }
 
     /// Adds a migration and returns its id.
-    pub(crate) fn add(&mut self, slots: SlotRange, target: u64, slot_only: bool) -> u64 {
+    pub fn add(&mut self, slots: SlotRange, target: u64, slot_only: bool) -> u64 {
         let job = self.job(slots, target, slot_only);
         let id = job.id;
         self.jobs.push_back(job);
@@ -320,7 +325,7 @@ impl Migrations {
 ///
 /// # Errors
 /// A sentence for the user if a part has no owner to move from.
-pub(crate) fn parts(
+pub fn parts(
     cluster: &Cluster,
     ranges: &[SlotRange],
     target: usize,

@@ -74,7 +74,7 @@ impl Automatic {
     }
 
     /// Checks the settings; the error is the wrong field and the reason.
-    pub(crate) fn check(&self) -> Result<(), (&'static str, String)> {
+    pub fn check(&self) -> Result<(), (&'static str, String)> {
         if self.interval_s < Self::SHORTEST {
             let text = format!("{} is below {}", self.interval_s, Self::SHORTEST);
             return Err(("interval_s", text));
@@ -91,7 +91,7 @@ impl Automatic {
     }
 
     /// Whether the cluster may be balanced now.
-    pub(crate) fn is_due(&self, last_ms: u64, now_ms: u64) -> bool {
+    pub fn is_due(&self, last_ms: u64, now_ms: u64) -> bool {
         let hour = now_ms / 3_600_000 % 24;
         let within = self.hours.is_none_or(|Hours { from, to }| {
             let (from, to) = (u64::from(from), u64::from(to));

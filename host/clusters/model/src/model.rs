@@ -1,88 +1,24 @@
 //! The model of a cluster: documents and pure functions, without I/O.
 
 mod changes;
+mod node;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
+use std::sync::Arc;
 
 use portolan_consensus::documents::Document;
-use portolan_engine::{EngineKind, Forks, NodeAddr, NodeId, Role, SLOTS, SlotRange, SlotSet};
+use portolan_engine::{
+    ClusterMode, EngineKind, Forks, NodeAddr, NodeId, Role, SLOTS, SlotRange, SlotSet,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::node::NewNode;
+pub use self::node::{Node, Outage};
 use crate::automatic::Automatic;
 use crate::error::{ShardsError, TopologyError};
 use crate::names::{ClusterRef, Name};
 use crate::options::ClusterSettings;
-
-/// A server in a cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Node {
-    /// Its id in the cluster.
-    pub id: NodeId,
-    /// Its address.
-    pub addr: NodeAddr,
-    /// Its role.
-    pub role: Role,
-    /// When it was added, in seconds since 1970.
-    pub created_at: u64,
-    /// The user to log in as; none for the default user.
-    #[serde(default)]
-    pub(crate) username: Option<String>,
-    /// Its password, sealed with the cluster key, in base64; none if it needs none.
-    pub(crate) sealed_password: Option<String>,
-    /// Whether it has writes that its shard does not have, and may keep them.
-    #[serde(default)]
-    pub needs_resync: bool,
-    /// Its sequence number when such writes were last found.
-    #[serde(default)]
-    pub(crate) strayed_at: u64,
-    /// Whether it was seen with all data of its master since it last became a replica.
-    #[serde(default)]
-    pub(crate) has_synced: bool,
-    /// The version at which it last had its shard's data; 0 if it never had.
-    #[serde(default = "first_version")]
-    pub(crate) synced_at: u64,
-    /// The version of its topology, if it is higher than the cluster's: then it came from outside Portolan.
-    #[serde(default)]
-    pub version_ahead: Option<u64>,
-    /// Where its history left the shard's, if it was replaced as the master because it came back with less data.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) shared_up_to: Option<u64>,
-    /// Whether a migration keeps it from persisting its topology, although its operator has it do that.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_volatile: bool,
-}
-
-/// The value for nodes that were stored before this field existed.
-fn first_version() -> u64 {
-    1
-}
-
-impl Node {
-    /// Keeps it from becoming the master until it has a full copy of its master's data, whatever its sequence number.
-    pub(crate) fn require_resync(&mut self) {
-        (self.needs_resync, self.strayed_at) = (true, 0);
-    }
-
-    /// A node of which nothing is known yet.
-    pub(crate) fn new(node: NewNode, role: Role) -> Self {
-        Self {
-            id: node.id,
-            addr: node.addr,
-            role,
-            created_at: node.created_at,
-            username: node.username,
-            sealed_password: node.sealed_password,
-            needs_resync: false,
-            strayed_at: 0,
-            has_synced: false,
-            synced_at: 0,
-            version_ahead: None,
-            shared_up_to: None,
-            is_volatile: false,
-        }
-    }
-}
 
 /// What an operator says about a shard, for policies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -124,16 +60,16 @@ pub struct Shard {
     pub traits: ShardTraits,
     /// Whether Portolan has chosen the master and it has not been seen as a master since.
     #[serde(default)]
-    pub(crate) is_switching: bool,
+    pub is_switching: bool,
     /// The master that the current one replaces.
     #[serde(default)]
-    pub(crate) replaced: Option<NodeId>,
+    pub replaced: Option<NodeId>,
     /// The points at which another node became its master.
     #[serde(default)]
-    pub(crate) forks: Forks,
+    pub forks: Forks,
     /// The failover for which its master is fenced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) handover: Option<Handover>,
+    pub handover: Option<Handover>,
     /// What its master has lost, until an operator accepts that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Loss>,
@@ -143,15 +79,15 @@ pub struct Shard {
 /// it takes no more writes and still feeds its replicas. Whoever sees the successor catch up completes the failover,
 /// and any leader gives the slots back if that takes too long.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Handover {
+pub struct Handover {
     /// The successor.
-    pub(crate) to: NodeId,
+    pub to: NodeId,
     /// The master is fenced once it has this version.
-    pub(crate) version: u64,
+    pub version: u64,
     /// How long the successor may take to catch up.
-    pub(crate) timeout_ms: u64,
+    pub timeout_ms: u64,
     /// Why, as the end of the event's sentence.
-    pub(crate) reason: String,
+    pub reason: String,
 }
 
 /// Acknowledged writes that a shard's master no longer has.
@@ -170,7 +106,8 @@ pub struct Loss {
 }
 
 impl Loss {
-    pub(crate) fn new(count: u64, unit: &str, reason: String) -> Self {
+    /// A loss that no replica can undo.
+    pub fn new(count: u64, unit: &str, reason: String) -> Self {
         Self {
             count,
             unit: unit.to_owned(),
@@ -192,8 +129,26 @@ impl Shard {
         self.nodes.iter().find(|node| node.role == Role::Master)
     }
 
+    /// The nodes that readers are sent to: the replicas that serve reads, or else the master.
+    pub fn readers(&self) -> Vec<&Node> {
+        let replicas: Vec<&Node> = self
+            .nodes
+            .iter()
+            .filter(|node| node.serves_reads())
+            .collect();
+        match replicas.is_empty() {
+            true => Vec::from_iter(self.master()),
+            false => replicas,
+        }
+    }
+
+    /// Whether its master is fenced, and waits for its successor to catch up.
+    pub fn is_handing_over(&self) -> bool {
+        self.handover.is_some()
+    }
+
     /// Whether a node was the master before this one, and has no acknowledged write of its own.
-    pub(crate) fn has_handed_over(&self, node: &Node) -> bool {
+    pub fn has_handed_over(&self, node: &Node) -> bool {
         node.has_synced && self.replaced.as_ref() == Some(&node.id)
     }
 }
@@ -208,19 +163,28 @@ pub struct Cluster {
     /// The shards. The API addresses them by their index in this list.
     pub shards: Vec<Shard>,
     /// The id of the next shard.
-    pub(crate) next_shard: u64,
+    pub next_shard: u64,
     /// The nodes that were removed last: the remaining nodes may have to forget them.
     #[serde(default)]
-    pub(crate) removed: VecDeque<NodeId>,
+    pub removed: VecDeque<NodeId>,
     /// Nodes that were removed and are not detached yet.
     #[serde(default)]
-    pub(crate) leaving: Vec<Node>,
+    pub leaving: Vec<Node>,
     /// The settings in which it differs from the daemon's options.
     #[serde(default)]
     pub settings: ClusterSettings,
     /// The settings for automatic balancing; none if it is off.
     #[serde(default)]
     pub automatic: Option<Automatic>,
+    /// Whether its nodes run in cluster mode.
+    #[serde(default, skip_serializing_if = "ClusterMode::is_sharded")]
+    pub mode: ClusterMode,
+    /// Its settings for TLS, sealed with the cluster key, in base64; none for connections in clear.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sealed_tls: Option<Arc<str>>,
+    /// The `min-replicas-to-write` that the master of a replica set gets; none while Portolan leaves that alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_replicas: Option<u32>,
 }
 
 impl Document for Cluster {}
@@ -228,8 +192,9 @@ impl Document for Cluster {}
 /// A namespace, which holds clusters. It lists them, so that no cluster can be added to a namespace that is
 /// being deleted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Namespace {
-    pub(crate) clusters: BTreeSet<Name>,
+pub struct Namespace {
+    /// Their names.
+    pub clusters: BTreeSet<Name>,
 }
 
 impl Document for Namespace {}
@@ -237,31 +202,64 @@ impl Document for Namespace {}
 /// Stored under a node's address and id, it names the one cluster that owns them.
 impl Document for ClusterRef {}
 
-/// A node to add.
-#[derive(Debug, Clone)]
-pub(crate) struct NewNode {
-    pub(crate) id: NodeId,
-    pub(crate) addr: NodeAddr,
-    pub(crate) username: Option<String>,
-    pub(crate) sealed_password: Option<String>,
-    pub(crate) created_at: u64,
-    /// Its sequence number: more than 0 if it was emptied and is not new.
-    pub(crate) sequence: u64,
-}
-
 impl Cluster {
+    /// Whether its nodes agree on the topology among themselves.
+    pub fn uses_gossip(&self) -> bool {
+        self.mode.is_sharded() && self.engine.uses_gossip()
+    }
+
+    /// Whether it has anything that needs [`Feature::ReplicaSets`](portolan_consensus::Feature::ReplicaSets).
+    pub fn needs_upgrade(&self) -> bool {
+        let ClusterSettings {
+            home_site,
+            replica_max_lag,
+            ..
+        } = &self.settings;
+        !self.mode.is_sharded()
+            || self.sealed_tls.is_some()
+            || home_site.is_some()
+            || replica_max_lag.is_some()
+            || self.nodes().any(|(_, node)| !node.placement.is_empty())
+    }
+
+    /// An error for a replica set.
+    pub fn check_sharded(&self) -> Result<(), ShardsError> {
+        match self.mode {
+ClusterMode::Sharded => Ok(()),
+ClusterMode::ReplicaSet => Err(ShardsError::Conflict("this is a replica set: it has one shard, and its nodes know neither slots nor a topology".into())),
+}
+    }
+
+    /// An error if its nodes cannot send keys to one another.
+    pub fn check_migrates(&self) -> Result<(), ShardsError> {
+        self.check_sharded()?;
+        if self.engine == EngineKind::Kvrocks && self.sealed_tls.is_some() {
+            return Err(ShardsError::Conflict("Kvrocks sends the keys of a migration only in clear, so it cannot migrate slots between TLS ports".into()));
+        }
+        Ok(())
+    }
+
+    /// The node with this id or address, and the index of its shard.
+    pub fn find_node(&self, id_or_address: &str) -> Result<(usize, &Node), ShardsError> {
+        let addr = id_or_address.parse().ok();
+        let found = self.nodes().find(|(_, node)| {
+            node.id.as_str() == id_or_address || Some(&node.addr) == addr.as_ref()
+        });
+        found.ok_or_else(|| ShardsError::NotFound(format!("node {id_or_address}")))
+    }
+
     /// The index of the shard with this id.
-    pub(crate) fn index_of(&self, id: u64) -> Option<usize> {
+    pub fn index_of(&self, id: u64) -> Option<usize> {
         self.shards.iter().position(|shard| shard.id == id)
     }
 
     /// The slots of a range that the target shard does not own yet.
-    pub(crate) fn remaining_slots(&self, slots: SlotRange, to: usize) -> SlotSet {
+    pub fn remaining_slots(&self, slots: SlotRange, to: usize) -> SlotSet {
         SlotSet::from(slots).without(&self.shards[to].slots)
     }
 
     /// The index of the shard that owns all of these slots.
-    pub(crate) fn owner(&self, slots: SlotRange) -> Option<usize> {
+    pub fn owner(&self, slots: SlotRange) -> Option<usize> {
         let mut shards = self.shards.iter();
         shards.position(|shard| shard.slots.contains(slots))
     }
@@ -274,13 +272,15 @@ impl Cluster {
             .flat_map(|(index, shard)| shard.nodes.iter().map(move |node| (index, node)))
     }
 
-    pub(crate) fn shard(&self, index: usize) -> Result<&Shard, ShardsError> {
+    /// The shard with this index.
+    pub fn shard(&self, index: usize) -> Result<&Shard, ShardsError> {
         self.shards
             .get(index)
             .ok_or_else(|| no_shard(index, self.shards.len()))
     }
 
-    pub(crate) fn shard_mut(&mut self, index: usize) -> Result<&mut Shard, ShardsError> {
+    /// The shard with this index, for a change.
+    pub fn shard_mut(&mut self, index: usize) -> Result<&mut Shard, ShardsError> {
         let count = self.shards.len();
         self.shards
             .get_mut(index)
@@ -325,7 +325,7 @@ impl Cluster {
 }
 
 /// The error for an index without a shard.
-pub(crate) fn no_shard(index: usize, count: usize) -> ShardsError {
+pub fn no_shard(index: usize, count: usize) -> ShardsError {
     ShardsError::NotFound(format!(
         "shard {index}; the cluster has the shards 0 to {}",
         count.saturating_sub(1)
@@ -333,12 +333,13 @@ pub(crate) fn no_shard(index: usize, count: usize) -> ShardsError {
 }
 
 /// Samples for tests.
-#[cfg(test)]
-pub(crate) mod samples {
+#[cfg(any(test, feature = "testing"))]
+#[allow(clippy::unwrap_used, reason = "only tests use it")]
+pub mod samples {
     use super::*;
 
     /// A node on a port of 127.0.0.1.
-    pub(crate) fn new(port: usize) -> NewNode {
+    pub fn new(port: usize) -> NewNode {
         NewNode {
             id: NodeId::random(),
             addr: format!("127.0.0.1:{port}").parse().unwrap(),
@@ -346,11 +347,12 @@ pub(crate) mod samples {
             sealed_password: None,
             created_at: 0,
             sequence: 0,
+            placement: crate::placement::Placement::default(),
         }
     }
 
     /// A cluster of nodes on the ports from 1 on.
-    pub(crate) fn cluster(shards: usize, per_shard: usize) -> Cluster {
+    pub fn cluster(shards: usize, per_shard: usize) -> Cluster {
         let nodes = (1..=shards * per_shard).map(new).collect();
         Cluster::lay_out(EngineKind::Kvrocks, nodes, per_shard).unwrap()
     }

@@ -3,58 +3,72 @@
 //! | key | document |
 //! |---|---|
 //! | `namespace/<namespace>` | [`Namespace`](crate::model::Namespace): the names of its clusters |
-//! | `cluster/<namespace>/<cluster>` | [`Cluster`](crate::Cluster): its desired topology |
+//! | `cluster/<namespace>/<cluster>` | [`Cluster`](crate::model::Cluster): its desired topology |
 //! | `events/<namespace>/<cluster>` | [`Journal`](portolan_consensus::Journal): its events |
 //! | `migrations/<namespace>/<cluster>` | [`Migrations`](crate::migration::Migrations): its queue |
 //! | `reached/<namespace>/<cluster>` | the last known sequence numbers and processes of its masters |
-//! | `plans/<namespace>/<cluster>` | [`Plans`](crate::plans::Plans): the proposals of policies |
+//! | `plans/<namespace>/<cluster>` | the proposals of policies |
 //! | `address/<host:port>`, `node/<id>` | [`ClusterRef`]: the cluster that has it |
 
 use std::collections::BTreeMap;
 
-use portolan_engine::NodeAddr;
+use portolan_engine::{NodeAddr, NodeId};
 
 use crate::model::Cluster;
 use crate::names::{ClusterRef, Name};
 
-pub(crate) const NAMESPACES: &str = "namespace/";
+/// The prefix of the keys of namespaces.
+pub const NAMESPACES: &str = "namespace/";
 
-pub(crate) fn namespace(namespace: &Name) -> String {
+/// The key of a namespace.
+pub fn namespace(namespace: &Name) -> String {
     format!("{NAMESPACES}{namespace}")
 }
 
-pub(crate) const CLUSTERS: &str = "cluster/";
+/// The key of a cluster is this and its [`ClusterRef`].
+pub const CLUSTERS: &str = "cluster/";
 
-pub(crate) fn cluster(cluster: &ClusterRef) -> String {
+/// The key of a cluster.
+pub fn cluster(cluster: &ClusterRef) -> String {
     format!("{CLUSTERS}{cluster}")
 }
 
-pub(crate) fn events(cluster: &ClusterRef) -> String {
+/// The key of a cluster's events.
+pub fn events(cluster: &ClusterRef) -> String {
     format!("events/{cluster}")
 }
 
-pub(crate) fn migrations(cluster: &ClusterRef) -> String {
+/// The key of a cluster's migrations.
+pub fn migrations(cluster: &ClusterRef) -> String {
     format!("migrations/{cluster}")
 }
 
-pub(crate) fn sequences(cluster: &ClusterRef) -> String {
+/// The key of the last readings of a cluster's masters.
+pub fn sequences(cluster: &ClusterRef) -> String {
     format!("reached/{cluster}")
 }
 
-pub(crate) fn plans(cluster: &ClusterRef) -> String {
+/// The key of a cluster's plans.
+pub fn plans(cluster: &ClusterRef) -> String {
     format!("plans/{cluster}")
 }
 
-pub(crate) fn address(addr: &NodeAddr) -> String {
+/// The key by which a cluster owns an address.
+pub fn address(addr: &NodeAddr) -> String {
     format!("address/{addr}")
+}
+
+/// The key by which a cluster owns a node's id.
+pub fn node(id: &NodeId) -> String {
+    format!("node/{id}")
 }
 
 /// The keys that only one cluster can own: the addresses and ids of its nodes, each with the address of its
 /// node. A server can have several addresses, but only one id.
-pub(crate) fn owned_keys(cluster: &Cluster) -> BTreeMap<String, &NodeAddr> {
+pub fn owned_keys(cluster: &Cluster) -> BTreeMap<String, &NodeAddr> {
     let nodes = cluster.nodes().map(|(_, node)| node);
     let keys = nodes.flat_map(|node| {
-        let id = format!("node/{}", node.id);
+        let id = self::node(&node.id);
         [(address(&node.addr), &node.addr), (id, &node.addr)]
     });
     keys.collect()

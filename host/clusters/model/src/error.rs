@@ -69,7 +69,8 @@ pub enum TopologyError {
 }
 
 impl ShardsError {
-    pub(crate) fn invalid(at: impl Into<String>, message: impl Into<String>) -> Self {
+    /// An error for the field `at`.
+    pub fn invalid(at: impl Into<String>, message: impl Into<String>) -> Self {
         Self::Invalid {
             at: at.into(),
             message: message.into(),
@@ -77,13 +78,13 @@ impl ShardsError {
     }
 
     /// An error for the name in the field `at`.
-    pub(crate) fn invalid_name(at: &str) -> impl FnOnce(InvalidName) -> Self {
+    pub fn invalid_name(at: &str) -> impl FnOnce(InvalidName) -> Self {
         let at = at.to_owned();
         move |error| Self::invalid(at, error.to_string())
     }
 
     /// An error from the node at `addr`.
-    pub(crate) fn node(addr: &NodeAddr) -> impl FnOnce(NodeError) -> Self {
+    pub fn node(addr: &NodeAddr) -> impl FnOnce(NodeError) -> Self {
         let addr = addr.clone();
         move |error| Self::Node { addr, error }
     }

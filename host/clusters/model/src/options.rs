@@ -8,6 +8,8 @@ use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::names::Name;
+
 /// How far a replica may be behind its master and still replace it automatically.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, JsonSchema)]
 #[schemars(with = "serde_json::Value", extend("type" = ["integer", "string"]))]
@@ -23,7 +25,7 @@ pub enum MaxLag {
 
 impl MaxLag {
     /// The limit for this kind of server; none if there is no limit.
-    pub(crate) fn of(self, kind: EngineKind) -> Option<u64> {
+    pub fn of(self, kind: EngineKind) -> Option<u64> {
         match (self, kind) {
             (Self::Off, _) => None,
             (Self::Most(most), _) => Some(most),
@@ -141,17 +143,45 @@ pub struct ClusterSettings {
     pub max_fill_percent: Option<u32>,
     /// Slots that no plan moves.
     pub excluded_slots: SlotSet,
+    /// The site that a failover prefers among replicas with the same data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub home_site: Option<String>,
+    /// The name by which clients know a replica set at the Sentinel port, if it is not that of the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sentinel_name: Option<String>,
+    /// Lets Portolan set `min-replicas-to-write` up to this number in a replica set of Redis or Valkey, so that a
+    /// master that is cut off stops taking writes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_replicas_to_write: Option<u32>,
+    /// How far a replica may be behind and still get readers; written like `failover_max_lag`, and `auto` if left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replica_max_lag: Option<MaxLag>,
 }
 
 impl ClusterSettings {
     /// Checks the settings; the error is the wrong field and the reason.
-    pub(crate) fn check(&self) -> Result<(), (&'static str, String)> {
+    pub fn check(&self) -> Result<(), (&'static str, String)> {
         let within = |field, value: Option<u64>, least: u64, most: u64| match value {
             Some(value) if !(least..=most).contains(&value) => {
                 Err((field, format!("{value} is not from {least} to {most}")))
             }
             _ => Ok(()),
         };
+        for (field, name) in [
+            ("home_site", &self.home_site),
+            ("sentinel_name", &self.sentinel_name),
+        ] {
+            name.as_deref()
+                .map(str::parse::<Name>)
+                .transpose()
+                .map_err(|error| (field, error.to_string()))?;
+        }
+        within(
+            "min_replicas_to_write",
+            self.min_replicas_to_write.map(u64::from),
+            0,
+            100,
+        )?;
         within("probe_interval_ms", self.probe_interval_ms, 100, 3_600_000)?;
         within("probe_timeout_ms", self.probe_timeout_ms, 10, 60_000)?;
         within(
@@ -169,7 +199,7 @@ impl ClusterSettings {
 
 impl ShardsOptions {
     /// The options with the settings of one cluster.
-    pub(crate) fn with(&self, settings: &ClusterSettings) -> Self {
+    pub fn with(&self, settings: &ClusterSettings) -> Self {
         Self {
             probe_interval_ms: settings.probe_interval_ms.unwrap_or(self.probe_interval_ms),
             probe_timeout_ms: settings.probe_timeout_ms.unwrap_or(self.probe_timeout_ms),
@@ -184,11 +214,13 @@ impl ShardsOptions {
         }
     }
 
-    pub(crate) fn probe_interval(&self) -> Duration {
+    /// How often every node is probed.
+    pub fn probe_interval(&self) -> Duration {
         Duration::from_millis(self.probe_interval_ms.max(10))
     }
 
-    pub(crate) fn probe_timeout(&self) -> Duration {
+    /// How long a probe waits for an answer.
+    pub fn probe_timeout(&self) -> Duration {
         Duration::from_millis(self.probe_timeout_ms.max(10))
     }
 }

@@ -1,0 +1,114 @@
+//! What a node's port tells without a login: whether it is open, whether it speaks TLS, and why it hangs up.
+
+use std::future::pending;
+use std::io;
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::client::TlsStream;
+
+use crate::names::NodeAddr;
+use crate::node::{NodeAccess, NodeError};
+use crate::tls::{NodeTls, explain, protocol_error, speaks_tls};
+
+/// How long to wait for a server to say why it closes a connection.
+const GREETING_TIMEOUT: Duration = Duration::from_millis(200);
+/// How long a server may take to show that it speaks TLS.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How much of a line is read, in bytes.
+const MAX_LINE: u64 = 1_024;
+
+async fn dial(addr: &NodeAddr) -> io::Result<TcpStream> {
+    TcpStream::connect((addr.host(), addr.port())).await
+}
+
+async fn read_line(stream: impl AsyncRead + Unpin) -> io::Result<String> {
+    let mut line = vec![];
+    match BufReader::new(stream.take(MAX_LINE))
+        .read_until(b'\n', &mut line)
+        .await?
+    {
+        0 => Err(io::ErrorKind::UnexpectedEof.into()),
+        _ => Ok(String::from_utf8_lossy(&line).trim_end().to_owned()),
+    }
+}
+
+async fn ping(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<String> {
+    // A server that has hung up may have said why, so the read tells more than a failed write.
+    let _ = stream.write_all(b"PING\r\n").await;
+    read_line(stream).await
+}
+
+/// Connects over TLS. The inner error is one of the connection, and says nothing about the server.
+pub(super) async fn open_tls(
+    tls: &NodeTls,
+    addr: &NodeAddr,
+) -> Result<io::Result<TlsStream<TcpStream>>, NodeError> {
+    // In TLS 1.3, a server judges the client's certificate after the client has finished its handshake.
+    let greeted = async {
+        let mut stream = tls.connect(addr).await?;
+        io::Result::Ok((ping(&mut stream).await?, stream))
+    };
+    // A port in clear takes the handshake for the start of a command, and may wait for the rest.
+    let answers_in_clear = async {
+        sleep(GREETING_TIMEOUT).await;
+        let answer = async { ping(dial(addr).await?).await };
+        if !answer.await.is_ok_and(|line| line.starts_with(['+', '-'])) {
+            pending::<()>().await;
+        }
+    };
+    let in_clear =
+        || NodeError::Tls("this port does not speak TLS: name the node's `tls-port`".into());
+    let greeted = tokio::select! {
+        greeted = greeted => greeted,
+        () = answers_in_clear => return Err(in_clear()),
+    };
+    match greeted {
+        Ok((line, _)) if line.starts_with("-DENIED") || line.starts_with("-ERR max") => {
+            Err(NodeError::Refused(line[1..].to_owned()))
+        }
+        Ok((_, stream)) => Ok(Ok(stream)),
+        Err(error) => match protocol_error(&error) {
+            Some(rustls::Error::InvalidMessage(_)) => Err(in_clear()),
+            Some(error) => Err(NodeError::Tls(explain(error))),
+            None => Ok(Err(error)),
+        },
+    }
+}
+
+/// Why a server closes connections in clear that it has accepted: it has too many, or accepts none from other hosts.
+/// It says so before it gets a command, and a command that was already sent hides that.
+pub(super) async fn turned_away(addr: &NodeAddr) -> Option<NodeError> {
+    let greeting = timeout(GREETING_TIMEOUT, async {
+        read_line(dial(addr).await?).await
+    });
+    let words = greeting.await.ok()?.ok()?;
+    Some(NodeError::Refused(words.strip_prefix('-')?.to_owned()))
+}
+
+/// The error for a port that was addressed in clear, if it speaks TLS.
+pub(super) async fn expects_tls(addr: &NodeAddr) -> Option<NodeError> {
+    let text =
+        "this port speaks TLS, and was addressed in clear: give the cluster its settings for TLS";
+    (timeout(HANDSHAKE_TIMEOUT, speaks_tls(addr)).await == Ok(true))
+        .then(|| NodeError::Tls(text.into()))
+}
+
+/// Whether nothing listens at the address of a server: it has ended. A busy server still accepts connections.
+pub(crate) async fn has_ended(addr: &NodeAddr) -> bool {
+    match timeout(GREETING_TIMEOUT, dial(addr)).await {
+        Ok(Err(error)) => error.kind() == io::ErrorKind::ConnectionRefused,
+        Ok(Ok(_)) | Err(_) => false,
+    }
+}
+
+/// Returns when a server closes an idle connection, or does not accept one. Whatever it says unasked is the reason
+/// for which it closes the connection.
+pub(crate) async fn wait_for_close(node: &NodeAccess) {
+    let _ = match &node.tls {
+        Some(tls) => Box::pin(async { tls.connect(&node.addr).await?.read_u8().await }).await,
+        None => async { dial(&node.addr).await?.read_u8().await }.await,
+    };
+}

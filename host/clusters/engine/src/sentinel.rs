@@ -1,0 +1,54 @@
+//! Asks a running Sentinel about a replica set.
+
+use std::collections::HashMap;
+
+use crate::link::{NodeConnections, command};
+use crate::names::NodeAddr;
+use crate::node::{NodeAccess, NodeError};
+
+/// How many names an error lists.
+const LISTED: usize = 10;
+
+type Fields = HashMap<String, String>;
+
+/// The nodes that a Sentinel watches under a name, the master first.
+pub async fn watched_by_sentinel(
+    sentinel: &NodeAccess,
+    name: &str,
+) -> Result<Vec<NodeAddr>, NodeError> {
+    let link = NodeConnections::new("portolan");
+    let masters: Vec<Fields> = match link.ask(sentinel, &command(&["SENTINEL", "MASTERS"])).await {
+        Err(NodeError::Refused(reason)) if reason.contains("unknown command") => {
+            return Err(NodeError::WrongServer("is not a Sentinel".into()));
+        }
+        masters => masters?,
+    };
+    let Some(master) = masters
+        .iter()
+        .find(|it| it.get("name").is_some_and(|it| it == name))
+    else {
+        let names: Vec<_> = masters
+            .iter()
+            .filter_map(|it| it.get("name"))
+            .take(LISTED)
+            .collect();
+        return Err(NodeError::WrongServer(format!(
+            "watches no master named {name:?}, but {names:?}"
+        )));
+    };
+    if master
+        .get("flags")
+        .is_some_and(|flags| flags.contains("failover_in_progress"))
+    {
+        return Err(NodeError::Refused(
+            "a failover is in progress; try again when it has ended".into(),
+        ));
+    }
+    let replicas: Vec<Fields> = link
+        .ask(sentinel, &command(&["SENTINEL", "SLAVES", name]))
+        .await?;
+    let address =
+        |node: &Fields| NodeAddr::listed(&format!("{}:{}", node.get("ip")?, node.get("port")?));
+    let nodes: Option<_> = [master].into_iter().chain(&replicas).map(address).collect();
+    nodes.ok_or_else(|| NodeError::InvalidReply("a node without an address".into()))
+}

@@ -1,0 +1,317 @@
+//! The engine for replica sets: Redis, Valkey and Kvrocks outside cluster mode.
+//!
+//! Such a server knows only its master. It gets a `mark` with its identity and the version of its topology, so that
+//! the controller can treat it like a node that gets whole topologies. `probe` reads a node, `session` changes it, and
+//! `own_writes` counts what a former master of Redis or Valkey has to give up.
+
+mod mark;
+mod own_writes;
+mod probe;
+mod session;
+
+use async_trait::async_trait;
+
+pub use self::mark::{check_identity, tagged_anew};
+use self::session::Change;
+use crate::clusterx::{Applied, Clusterx, PushMode, id_at};
+use crate::engine::Engine;
+use crate::figures::NodeFigures;
+use crate::forks::LogComparison;
+use crate::info::{field, keyspace, number};
+use crate::kind::EngineKind;
+use crate::kvrocks::Kvrocks;
+use crate::link::{NodeConnections, command};
+use crate::migration::{Migration, Started, Stopped, Transfer};
+use crate::names::{NodeAddr, NodeId};
+use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, Statistics};
+use crate::redis::Redis;
+use crate::slots::SlotSet;
+use crate::topology::{Pushed, Role, Topology};
+
+/// The engine for replica sets, around the one for clusters of the same server.
+pub(crate) enum Standalone {
+    Kvrocks(Kvrocks),
+    Redis(Redis),
+}
+
+impl Standalone {
+    /// For what does not depend on cluster mode.
+    fn server(&self) -> &dyn Engine {
+        match self {
+            Self::Kvrocks(kvrocks) => kvrocks,
+            Self::Redis(redis) => redis,
+        }
+    }
+
+    fn kind(&self) -> EngineKind {
+        match self {
+            Self::Kvrocks(_) => EngineKind::Kvrocks,
+            Self::Redis(_) => EngineKind::Redis,
+        }
+    }
+
+    fn links(&self) -> &NodeConnections {
+        match self {
+            Self::Kvrocks(kvrocks) => &kvrocks.links,
+            Self::Redis(redis) => &redis.links,
+        }
+    }
+
+    /// The topology with the history that a future Kvrocks replica is checked against.
+    async fn with_history(
+        &self,
+        node: &NodeAccess,
+        id: &NodeId,
+        before: &Probe,
+        topology: &Topology,
+    ) -> Topology {
+        let mut checked = topology.clone();
+        // A new node that is linked was a replica before it was added.
+        checked
+            .histories
+            .retain(|it| it.id == *id && (it.synced_at > 0 || !before.is_linked));
+        if let ([history], Some(master)) = (&mut checked.histories[..], topology.master_of(id))
+            && before.cluster_state == ClusterState::At(topology.version)
+            && !before.is_held
+            && before.follows.as_ref() != Some(&master.addr)
+        {
+            // Somebody else has sent it `REPLICAOF`. Only the logs can tell where its history has left the shard's.
+            let theirs = self
+                .probe(&node.to(&master.addr))
+                .await
+                .map_or(0, |it| it.sequence);
+            history.forks.add(
+                topology.version + 1,
+                theirs.min(before.sequence.saturating_sub(1)),
+            );
+        }
+        checked
+    }
+}
+
+#[async_trait]
+impl Clusterx for Standalone {
+    async fn set_nodes(
+        &self,
+        node: &NodeAccess,
+        id: &NodeId,
+        topology: &Topology,
+        mode: PushMode,
+    ) -> Result<Applied, NodeError> {
+        self.change(node, Change::Apply { id, topology, mode })
+            .await
+    }
+
+    /// An older version is refused all the same: these nodes take the one that they have again without force.
+    async fn replace_topology(
+        &self,
+        node: &NodeAccess,
+        id: &NodeId,
+        topology: &Topology,
+        is_held: bool,
+    ) -> Result<(), NodeError> {
+        let mode = PushMode {
+            force: false,
+            is_held,
+        };
+        self.set_nodes(node, id, topology, mode).await.map(drop)
+    }
+}
+
+#[async_trait]
+impl Engine for Standalone {
+    async fn inspect(&self, node: &NodeAccess) -> Result<Inspection, NodeError> {
+        let info: String = self.links().ask(node, &command(&["INFO"])).await?;
+        probe::check_server(self.kind(), &info).map_err(NodeError::WrongServer)?;
+        let probe = self.probe(node).await?;
+        Ok(Inspection {
+            id: probe.id,
+            in_cluster: probe.role == Role::Slave || number(&info, "connected_slaves") > Some(0),
+            is_empty: match self {
+                Self::Kvrocks(kvrocks) => kvrocks.is_empty(node).await?,
+                Self::Redis(_) => keyspace(&info, ":keys=") == 0,
+            },
+        })
+    }
+
+    async fn probe(&self, node: &NodeAccess) -> Result<Probe, NodeError> {
+        self.read_state(node).await
+    }
+
+    async fn risks(&self, node: &NodeAccess) -> Result<Vec<String>, NodeError> {
+        let mut risks = self.server().risks(node).await?;
+        let info: String = self
+            .links()
+            .ask(node, &command(&["INFO", "server"]))
+            .await?;
+        if field(&info, "config_file") == Some("") {
+            risks.push("there is no configuration file, so a server that restarts forgets its role, and may take writes \
+                 until Portolan has noticed: start it with a file that it can rewrite".to_owned());
+        }
+        if self.is_writable_as_replica(node).await? {
+            risks.push("`slave-read-only` is off, so a former master takes writes that nobody else gets: switch it on".to_owned());
+        }
+        Ok(risks)
+    }
+
+    async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        match self {
+            Self::Kvrocks(_) => self.change(node, Change::Hold).await.map(drop),
+            Self::Redis(redis) => redis.hold(node).await,
+        }
+    }
+
+    async fn check_fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        if self.kind() == EngineKind::Kvrocks && self.is_writable_as_replica(node).await? {
+            return Err(NodeError::Unsupported(
+                "can neither pause nor refuse writes, because it has `slave-read-only no`".into(),
+            ));
+        }
+        Ok(())
+    }
+
+    async fn fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.change(node, Change::Fence).await.map(drop)
+    }
+
+    async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
+        match self {
+            Self::Kvrocks(_) => self.release_replica(node, topology).await,
+            Self::Redis(redis) => {
+                redis.release(node, topology).await?;
+                self.change(node, Change::Persist).await.map(drop)
+            }
+        }
+    }
+
+    async fn compare(
+        &self,
+        master: &NodeAccess,
+        replica: &NodeAccess,
+        from: u64,
+    ) -> Result<Option<LogComparison>, NodeError> {
+        self.server().compare(master, replica, from).await
+    }
+
+    async fn resync(
+        &self,
+        replica: &NodeAccess,
+        master: &NodeAccess,
+        topology: &Topology,
+    ) -> Result<u64, NodeError> {
+        let Self::Kvrocks(kvrocks) = self else {
+            return Ok(0);
+        };
+        let probe = self.probe(replica).await?;
+        let id = id_at(&probe, topology)?;
+        self.change(replica, Change::Unlink).await?;
+        let mark = kvrocks.overtake(replica, master).await;
+        self.replace_topology(replica, id, topology, false).await?;
+        mark
+    }
+
+    async fn has_resynced(&self, replica: &NodeAccess, mark: u64) -> Result<bool, NodeError> {
+        self.server().has_resynced(replica, mark).await
+    }
+
+    async fn topology(&self, _: &NodeAccess) -> Result<Option<Topology>, NodeError> {
+        Ok(None)
+    }
+
+    async fn replicas(&self, node: &NodeAccess) -> Result<Vec<NodeAddr>, NodeError> {
+        let info: String = self
+            .links()
+            .ask(node, &command(&["INFO", "replication"]))
+            .await?;
+        Ok(probe::replicas(&info))
+    }
+
+    async fn push(
+        &self,
+        node: &NodeAccess,
+        id: &NodeId,
+        topology: &Topology,
+        force: bool,
+    ) -> Result<Pushed, NodeError> {
+        let before = self.probe(node).await?;
+        mark::check_identity(id, &before)?;
+        if self.kind() == EngineKind::Kvrocks {
+            let topology = self.with_history(node, id, &before, topology).await;
+            return self.push_topology(node, id, &topology, force).await;
+        }
+        let history = topology
+            .histories
+            .iter()
+            .find(|it| it.id == *id && !it.is_recorded);
+        let is_late = matches!(before.cluster_state, ClusterState::At(at) if at > topology.version);
+        if let Some(history) =
+            history.filter(|_| before.role == Role::Master && (force || !is_late))
+        {
+            // First, so that it takes none after they are counted. Without the right to pause, it is demoted anyway.
+            if !before.is_fenced && history.synced_at > 0 {
+                let _ = self.fence(node).await;
+            }
+            if let Some(strayed) = self.own_writes(node, history).await? {
+                return Ok(Pushed::Strayed(strayed));
+            }
+        }
+        let mode = PushMode {
+            force,
+            is_held: before.is_held,
+        };
+        self.set_nodes(node, id, topology, mode).await?;
+        let had_it = before.cluster_state == ClusterState::At(topology.version)
+            && before.follows.as_ref() == topology.master_of(id).map(|it| &it.addr);
+        Ok(if had_it {
+            Pushed::Unchanged
+        } else {
+            Pushed::Changed
+        })
+    }
+
+    async fn migrate(&self, _: &Transfer) -> Result<Started, NodeError> {
+        Err(no_slots())
+    }
+
+    async fn poll_migration(&self, _: &Transfer) -> Result<Option<Migration>, NodeError> {
+        Err(no_slots())
+    }
+
+    async fn stop(&self, _: &Transfer) -> Result<Stopped, NodeError> {
+        Err(no_slots())
+    }
+
+    async fn statistics(&self, _: &NodeAccess, _: &SlotSet) -> Result<Statistics, NodeError> {
+        Err(no_slots())
+    }
+
+    async fn figures(&self, node: &NodeAccess) -> Result<NodeFigures, NodeError> {
+        self.server().figures(node).await
+    }
+
+    async fn compares_histories(&self, node: &NodeAccess) -> Result<bool, NodeError> {
+        self.server().compares_histories(node).await
+    }
+
+    async fn pause(&self, node: &NodeAccess, time: std::time::Duration) -> Result<(), NodeError> {
+        self.server().pause(node, time).await
+    }
+
+    async fn resume(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.server().resume(node).await
+    }
+
+    /// Removes the mark and the fence. The node keeps its role and its data.
+    async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.change(node, Change::Unmark).await.map(drop)
+    }
+
+    async fn detach(&self, node: &NodeAccess, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
+        self.change(node, Change::Unlink).await?;
+        self.reset(node).await
+    }
+}
+
+fn no_slots() -> NodeError {
+    NodeError::WrongServer("is not in cluster mode, and has no slots".into())
+}

@@ -1,0 +1,219 @@
+//! The identity and the version of a node outside cluster mode.
+//!
+//! Such a server has no id that outlasts its process, and a key would be copied to its replicas and seen by clients. So
+//! Portolan keeps a random *tag* and the version in settings that do not change what the server does: a word in the
+//! process title of Redis and Valkey, and two numbers that Kvrocks uses only to migrate slots.
+//!
+//! A node's id is its tag and a hash of its data directory's path. One that restarts without the tag, because nothing
+//! could rewrite its configuration, is known by the directory alone.
+
+use std::collections::HashMap;
+
+use redis::{Cmd, Pipeline};
+use sha2::{Digest, Sha256};
+
+use crate::kind::EngineKind;
+use crate::link::command;
+use crate::names::NodeId;
+use crate::node::{ClusterState, NodeError, Probe};
+
+/// How many digits at the start of an id are the tag.
+const TAG_DIGITS: usize = 8;
+/// Tags, and Kvrocks' versions, count from here: far above what operators set, and within a C `int`.
+const BASE: u64 = 1 << 30;
+
+const TITLE: &str = "proc-title-template";
+const TITLE_PREFIX: &str = "portolan:";
+/// Shows a pause, which `INFO` does not before Redis 8.
+const TITLE_FENCED: &str = "portolan:fenced";
+/// Kvrocks' settings, with their defaults.
+const TAG: (&str, u64) = ("migrate-pipeline-size", 16);
+const VERSION: (&str, u64) = ("migrate-sequence-gap", 10_000);
+
+/// What Portolan has noted at a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Mark {
+    /// The tag and the version; none if it has not got them, or has forgotten them.
+    stamp: Option<(u64, u64)>,
+    pub(super) is_paused: bool,
+    directory: String,
+    /// The operator's part of the process title; none for Kvrocks.
+    title: Option<String>,
+}
+
+impl Mark {
+    /// Adds the commands whose answers [`Mark::read`] takes.
+    pub(super) fn ask(kind: EngineKind, commands: &mut Pipeline) {
+        let names: &[&str] = match kind {
+            EngineKind::Kvrocks => &["dir", TAG.0, VERSION.0],
+            EngineKind::Redis => &["dir", TITLE],
+        };
+        for name in names {
+            commands.cmd("CONFIG").arg("GET").arg(name);
+        }
+    }
+
+    /// None if the server does not have the settings.
+    pub(super) fn read(settings: &HashMap<String, String>) -> Option<Self> {
+        let directory = settings.get("dir")?.trim_end_matches('/').to_owned();
+        let Some(title) = settings.get(TITLE) else {
+            let number = |name| settings.get(name)?.parse::<u64>().ok();
+            let (tag, version) = (number(TAG.0)?, number(VERSION.0)?);
+            let stamp = Some(tag)
+                .filter(|tag| *tag >= BASE)
+                .zip(version.checked_sub(BASE));
+            return Some(Self {
+                stamp,
+                is_paused: false,
+                directory,
+                title: None,
+            });
+        };
+        let (ours, theirs): (Vec<_>, Vec<_>) = title
+            .split(' ')
+            .partition(|word| word.starts_with(TITLE_PREFIX));
+        let stamp = ours.iter().find_map(|word| {
+            let (tag, version) = word.strip_prefix(TITLE_PREFIX)?.split_once(':')?;
+            Some((
+                u32::from_str_radix(tag, 16).ok()?.into(),
+                version.parse().ok()?,
+            ))
+        });
+        Some(Self {
+            stamp,
+            is_paused: ours.contains(&TITLE_FENCED),
+            directory,
+            title: Some(theirs.join(" ")),
+        })
+    }
+
+    /// The commands that write it.
+    pub(super) fn commands(&self) -> Vec<Cmd> {
+        let set = |name, value: String| command(&["CONFIG", "SET", name, &value]);
+        let Some(title) = &self.title else {
+            let (tag, version) = self
+                .stamp
+                .map_or((TAG.1, VERSION.1), |(tag, version)| (tag, BASE + version));
+            return vec![
+                set(TAG.0, tag.to_string()),
+                set(VERSION.0, version.to_string()),
+            ];
+        };
+        let mut words = vec![title.clone()];
+        words.extend(
+            self.stamp
+                .map(|(tag, version)| format!("{TITLE_PREFIX}{tag:08x}:{version}")),
+        );
+        words.extend(self.is_paused.then(|| TITLE_FENCED.to_owned()));
+        vec![set(TITLE, words.join(" "))]
+    }
+
+    pub(super) fn set(&mut self, id: &NodeId, version: u64) {
+        self.stamp = u64::from_str_radix(&id.as_str()[..TAG_DIGITS], 16)
+            .ok()
+            .zip(Some(version));
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.stamp = None;
+    }
+
+    /// The node's id, with the tag 0 if it has none.
+    pub(super) fn id(&self) -> String {
+        let tag = self.stamp.map_or(0, |(tag, _)| tag);
+        format!("{tag:08x}{:.32x}", Sha256::digest(&self.directory))
+    }
+
+    pub(super) fn state(&self) -> ClusterState {
+        self.stamp.map_or(ClusterState::Outside, |(_, version)| {
+            ClusterState::At(version)
+        })
+    }
+}
+
+/// The id under which a server joins a replica set: that of its probe, with a new tag.
+pub fn tagged_anew(probed: &NodeId) -> NodeId {
+    let tag = rand::random_range(BASE..2 * BASE);
+    let id = format!("{tag:08x}{}", &probed.as_str()[TAG_DIGITS..]);
+    id.parse().unwrap_or_else(|_| probed.clone())
+}
+
+/// Checks that a probe of a server outside cluster mode comes from the node `id`.
+pub fn check_identity(id: &NodeId, probe: &Probe) -> Result<(), NodeError> {
+    let difference = match &probe.id {
+        Some(theirs) if theirs.as_str()[TAG_DIGITS..] != id.as_str()[TAG_DIGITS..] => {
+            "a server with another data directory"
+        }
+        Some(theirs) if theirs == id || probe.cluster_state == ClusterState::Outside => {
+            return Ok(());
+        }
+        _ => "a server with the tag of another node",
+    };
+    Err(NodeError::Stranger(format!(
+        "{difference} answers at its address; remove it here, and add what runs there now as a new node"
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::topology::Role;
+
+    fn read(settings: &[(&str, &str)]) -> Mark {
+        Mark::read(
+            &settings
+                .iter()
+                .map(|(name, value)| (name.to_string(), value.to_string()))
+                .collect(),
+        )
+        .unwrap()
+    }
+
+    fn written(mark: &Mark) -> Mark {
+        let mut settings = HashMap::from([("dir".to_owned(), mark.directory.clone())]);
+        for command in mark.commands() {
+            let words = redis::parse_redis_value(&command.get_packed_command()).unwrap();
+            let [_, _, name, value]: [String; 4] = redis::from_redis_value(words).unwrap();
+            settings.insert(name, value);
+        }
+        Mark::read(&settings).unwrap()
+    }
+
+    proptest! {
+        #[test]
+        fn a_mark_is_read_as_written_and_leaves_nothing_behind(title in "[ -~]{0,40}", version in 0..BASE) {
+            let redis = read(&[("dir", "/data"), (TITLE, &title)]);
+            for plain in [redis, read(&[("dir", "/data"), (TAG.0, "16"), (VERSION.0, "500")])] {
+                let (id, mut mark) = (tagged_anew(&plain.id().parse().unwrap()), plain.clone());
+                mark.set(&id, version);
+                mark = written(&mark);
+                prop_assert_eq!((mark.id(), mark.state()), (id.to_string(), ClusterState::At(version)));
+                mark.clear();
+                prop_assert_eq!(written(&mark), plain);
+            }
+        }
+    }
+
+    #[test]
+    fn a_node_is_its_directory_and_its_tag_if_it_has_one() {
+        let probe = |dir, title| {
+            let mark = read(&[("dir", dir), (TITLE, title)]);
+            Probe {
+                id: mark.id().parse().ok(),
+                ..Probe::new(mark.state(), Role::Master, 0)
+            }
+        };
+        let id = probe("/data", "{title} portolan:4000000a:1").id.unwrap();
+        let is_itself = |dir, title| check_identity(&id, &probe(dir, title)).is_ok();
+        assert!(is_itself(
+            "/data",
+            "{title} portolan:4000000a:7 portolan:fenced"
+        ));
+        assert!(is_itself("/data", "{title}"));
+        assert!(!is_itself("/data", "{title} portolan:4000000b:1"));
+        assert!(!is_itself("/other", "{title}"));
+        assert!(!is_itself("/other", "{title} portolan:4000000a:1"));
+    }
+}

@@ -1,0 +1,131 @@
+//! Reads the state of a node outside cluster mode.
+
+use std::collections::HashMap;
+
+use redis::{Pipeline, Value, from_redis_value};
+
+use super::Standalone;
+use super::mark::Mark;
+use crate::info::{self, field};
+use crate::kind::EngineKind;
+use crate::link::{NodeConnections, command};
+use crate::names::NodeAddr;
+use crate::node::{NodeAccess, NodeError, Probe};
+use crate::topology::Role;
+
+/// The made-up masters of a Kvrocks node that is held or fenced. As a replica it refuses writes, and still feeds its
+/// own replicas. The ports are privileged and unassigned; with port 0 in its file, Kvrocks would not start.
+pub(super) const HELD: [&str; 2] = ["127.0.0.1", "4"];
+pub(super) const FENCED: [&str; 2] = ["127.0.0.1", "6"];
+/// Every Sentinel subscribes to this channel at each node that it watches.
+const SENTINEL_CHANNEL: &str = "__sentinel__:hello";
+
+/// The answers to one request.
+pub(super) struct Reading {
+    pub(super) mark: Mark,
+    /// What all kinds of servers report alike.
+    pub(super) probe: Probe,
+    info: String,
+}
+
+pub(super) async fn read(
+    kind: EngineKind,
+    links: &NodeConnections,
+    node: &NodeAccess,
+) -> Result<Reading, NodeError> {
+    let mut commands = Pipeline::new();
+    // The mark is written last and read first, so the rest is at least as new.
+    Mark::ask(kind, commands.ignore_errors());
+    commands.cmd("INFO");
+    let mut answers: Vec<Value> = links.ask_all(node, &commands).await?;
+    let info: String = match answers.pop().map(from_redis_value) {
+        Some(Ok(info)) => info,
+        // Asked alone, it fails with the server's reason.
+        _ => {
+            links.ask::<String>(node, &command(&["INFO"])).await?;
+            return Err(NodeError::Loading);
+        }
+    };
+    check_server(kind, &info)
+        .map_err(|what| NodeError::Stranger(format!("the server at its address {what}")))?;
+    if field(&info, "loading") == Some("1") {
+        return Err(NodeError::Loading);
+    }
+    let settings = answers
+        .into_iter()
+        .flat_map(from_redis_value::<HashMap<String, String>>);
+    let mark = Mark::read(&settings.flatten().collect()).ok_or_else(|| {
+        NodeError::Unsupported("does not show its settings: a replica set needs the command CONFIG, and Redis 6.2 or later".into())
+    })?;
+    let mut probe = info::probe(&info, &mark.id(), mark.state())?;
+    probe.is_fenced = mark.is_paused;
+    match field(&info, "master_host")
+        .zip(field(&info, "master_port"))
+        .map(<[_; 2]>::from)
+    {
+        Some(HELD) => probe.is_held = true,
+        Some(FENCED) => (probe.role, probe.is_fenced) = (Role::Master, true),
+        master => probe.follows = master.and_then(|it| NodeAddr::listed(&it.join(":"))),
+    }
+    Ok(Reading { mark, probe, info })
+}
+
+impl Standalone {
+    pub(super) async fn read_state(&self, node: &NodeAccess) -> Result<Probe, NodeError> {
+        let Reading {
+            mut probe, info, ..
+        } = read(self.kind(), self.links(), node).await?;
+        if field(&info, "pubsub_channels") != Some("0") {
+            let count = command(&["PUBSUB", "NUMSUB", SENTINEL_CHANNEL]);
+            let counted = self.links().ask::<(String, u32)>(node, &count).await;
+            probe.sentinels = counted.map_or(0, |(_, count)| count);
+        }
+        match self {
+            Self::Kvrocks(kvrocks) => kvrocks.complete(node, probe, &info).await,
+            Self::Redis(redis) => redis.complete(node, probe, &info).await,
+        }
+    }
+
+    pub(super) async fn is_writable_as_replica(
+        &self,
+        node: &NodeAccess,
+    ) -> Result<bool, NodeError> {
+        Ok(self
+            .links()
+            .setting(node, "slave-read-only")
+            .await?
+            .as_deref()
+            == Some("no"))
+    }
+}
+
+/// The error says what the server is instead, as the end of a sentence.
+pub(super) fn check_server(kind: EngineKind, info: &str) -> Result<(), String> {
+    let mode = info.lines().find_map(|line| {
+        line.strip_prefix("redis_mode:")
+            .or(line.strip_prefix("server_mode:"))
+    });
+    let theirs = match info.contains("\nkvrocks_version:") {
+        true => EngineKind::Kvrocks,
+        false => EngineKind::Redis,
+    };
+    match mode {
+        Some("sentinel") => {
+            Err("is a Sentinel: import the replica set with its address as `sentinel`".into())
+        }
+        Some("cluster") => {
+            Err("is in cluster mode: a replica set needs `cluster-enabled no`".into())
+        }
+        _ if theirs != kind => Err(format!("is a {theirs} node, not a {kind} node")),
+        _ => Ok(()),
+    }
+}
+
+/// The replicas in `INFO replication`, whose lines are like `slave0:ip=10.0.0.2,port=6379,offset=5`.
+pub(super) fn replicas(info: &str) -> Vec<NodeAddr> {
+    let replicas = info.lines().filter_map(|line| {
+        let (host, rest) = line.split_once(":ip=")?.1.split_once(",port=")?;
+        NodeAddr::listed(&format!("{host}:{}", rest.split(',').next()?))
+    });
+    replicas.collect()
+}

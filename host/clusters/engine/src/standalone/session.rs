@@ -1,0 +1,309 @@
+//! Changes a node outside cluster mode.
+//!
+//! `REPLICAOF` carries no version, so a late one from another member could undo a failover. Each change therefore reads
+//! the node's mark and acts on a connection of its own, which is never made again. A change of role and a fence close
+//! the connections of all others, who then have to read anew.
+
+use std::time::Duration;
+
+use redis::{Cmd, Pipeline, Value};
+use tokio::time::sleep;
+
+use super::Standalone;
+use super::mark::{Mark, check_identity};
+use super::probe::{FENCED, HELD, Reading, read};
+use crate::clusterx::{Applied, PushMode};
+use crate::engine::Engine;
+use crate::info::replication;
+use crate::link::{NodeConnections, command};
+use crate::names::NodeId;
+use crate::node::{ClusterState, NodeAccess, NodeError, Probe};
+use crate::topology::{Role, Topology};
+
+/// The name of these connections in `CLIENT LIST`.
+const CLIENT_NAME: &str = "portolan-change";
+/// How often a change is begun, if others close its connection.
+const ATTEMPTS: usize = 4;
+/// A fence lasts until Portolan lifts it. A pause needs an end, so it gets a year, in milliseconds.
+const PAUSE_MS: &str = "31536000000";
+/// After so many seconds without an acknowledgement, a replica does not count for `min-replicas-to-write`. Replicas
+/// acknowledge once a second.
+const MAX_LAG_S: &str = "2";
+const NO_ONE: [&str; 2] = ["NO", "ONE"];
+/// Part of Kvrocks' refusal to follow a node that it still lists as its replica.
+const OWN_REPLICA: &str = "your own replicas";
+/// How often, and at which interval, it is asked again.
+const UNLISTING: (usize, Duration) = (100, Duration::from_millis(20));
+
+/// What to do at a node.
+#[derive(Clone, Copy)]
+pub(super) enum Change<'a> {
+    /// Give it its place in a topology.
+    Apply {
+        id: &'a NodeId,
+        topology: &'a Topology,
+        mode: PushMode,
+    },
+    /// Keep a Kvrocks replica from its master.
+    Hold,
+    /// Keep a master from taking writes.
+    Fence,
+    /// Have it follow nobody.
+    Unlink,
+    /// Write its role and its mark to its configuration file.
+    Persist,
+    /// Remove what Portolan has set.
+    Unmark,
+}
+
+impl Standalone {
+    pub(super) async fn change(
+        &self,
+        node: &NodeAccess,
+        change: Change<'_>,
+    ) -> Result<Applied, NodeError> {
+        let mut attempts = 1;
+        loop {
+            let link = NodeConnections::single(CLIENT_NAME, node).await?;
+            let changed = async {
+                let Reading { mark, probe, .. } = read(self.kind(), &link, node).await?;
+                let after = Applied {
+                    is_linked: probe.is_linked,
+                    sequence: probe.sequence,
+                };
+                let mut session = Session {
+                    engine: self,
+                    link: &link,
+                    node,
+                    mark,
+                    before: probe,
+                    after,
+                };
+                session.run(change).await.map(|()| session.after)
+            };
+            match Box::pin(changed).await {
+                Err(NodeError::Unreachable(_)) if attempts < ATTEMPTS => attempts += 1,
+                changed => return changed,
+            }
+        }
+    }
+}
+
+struct Session<'a> {
+    engine: &'a Standalone,
+    link: &'a NodeConnections,
+    node: &'a NodeAccess,
+    /// The mark that the node should get.
+    mark: Mark,
+    before: Probe,
+    after: Applied,
+}
+
+impl Session<'_> {
+    async fn run(&mut self, change: Change<'_>) -> Result<(), NodeError> {
+        let is_master = self.before.role == Role::Master;
+        // One that has forgotten its role in a restart calls itself a master.
+        let is_replica = !is_master || self.before.cluster_state == ClusterState::Outside;
+        match change {
+            Change::Apply { id, topology, mode } => self.apply(id, topology, mode).await,
+            Change::Hold if is_replica && !self.before.is_held => self.follow(HELD).await,
+            Change::Fence if is_master => self.fence().await,
+            Change::Unlink => self.follow(NO_ONE).await,
+            Change::Persist if !self.before.is_fenced => self.persist().await,
+            Change::Unmark => {
+                self.mark.clear();
+                if is_master {
+                    self.lead().await?;
+                }
+                self.write_mark().await?;
+                self.persist().await
+            }
+            Change::Hold | Change::Fence | Change::Persist => Ok(()),
+        }
+    }
+
+    async fn apply(
+        &mut self,
+        id: &NodeId,
+        topology: &Topology,
+        mode: PushMode,
+    ) -> Result<(), NodeError> {
+        check_identity(id, &self.before)?;
+        if let ClusterState::At(version) = self.before.cluster_state
+            && version > topology.version
+            && !mode.force
+        {
+            return Err(NodeError::Refused(format!(
+                "it has the later version {version}"
+            )));
+        }
+        self.mark.set(id, topology.version);
+        let is_held = match topology.master_of(id) {
+            None if topology
+                .members
+                .iter()
+                .any(|it| it.id == *id && it.slots.is_empty()) =>
+            {
+                return self.fence().await;
+            }
+            None => {
+                self.require_replicas(topology.min_replicas).await?;
+                self.lead().await?;
+                false
+            }
+            Some(master) => {
+                if mode.is_held && matches!(self.engine, Standalone::Kvrocks(_)) {
+                    self.follow(HELD).await?;
+                } else if self.before.follows.as_ref() != Some(&master.addr) {
+                    self.follow([master.addr.host(), &master.addr.port().to_string()])
+                        .await?;
+                }
+                self.require_replicas(topology.min_replicas.and(Some(0)))
+                    .await?;
+                mode.is_held
+            }
+        };
+        self.write_mark().await?;
+        match is_held {
+            true => Ok(()),
+            false => self.persist().await,
+        }
+    }
+
+    /// Makes the node a master, and ends its hold.
+    async fn lead(&mut self) -> Result<(), NodeError> {
+        if self.before.role == Role::Slave || self.before.is_fenced {
+            self.follow(NO_ONE).await?;
+        }
+        match self.engine {
+            Standalone::Kvrocks(_) => Ok(()),
+            Standalone::Redis(redis) => redis.restore_password(self.node).await,
+        }
+    }
+
+    /// Sends `SLAVEOF`. If that changes the node's role, its clients are disconnected, so that they look for the
+    /// master again.
+    async fn follow(&mut self, master: [&str; 2]) -> Result<(), NodeError> {
+        let mut commands = Pipeline::new();
+        commands.cmd("SLAVEOF").arg(&master).ignore();
+        commands.cmd("INFO").arg("replication");
+        if [NO_ONE, FENCED].contains(&master) != (self.before.role == Role::Master) {
+            for kind in ["normal", "pubsub"] {
+                commands
+                    .add_command(command(&["CLIENT", "KILL", "TYPE", kind]))
+                    .ignore();
+            }
+        }
+        let mut attempts = 1;
+        let (info,): (String,) = loop {
+            match self.link.ask_all(self.node, &commands).await {
+                Err(NodeError::Refused(reason))
+                    if reason.contains(OWN_REPLICA) && attempts < UNLISTING.0 =>
+                {
+                    self.send([command(&["CLIENT", "KILL", "TYPE", "slave"])])
+                        .await?;
+                    sleep(UNLISTING.1).await;
+                    attempts += 1;
+                }
+                answer => break answer?,
+            }
+        };
+        // Kvrocks does not report its replication while it loads a full copy.
+        if let Ok(now) = replication(&info) {
+            self.after = Applied {
+                is_linked: now.is_linked,
+                sequence: now.sequence,
+            };
+        }
+        Ok(())
+    }
+
+    async fn fence(&mut self) -> Result<(), NodeError> {
+        self.engine.check_fence(self.node).await?;
+        self.stop_writes().await?;
+        // One of them may have read the old mark, and lifted the fence.
+        if self.close_other_sessions().await? {
+            self.stop_writes().await?;
+        }
+        Ok(())
+    }
+
+    async fn stop_writes(&mut self) -> Result<(), NodeError> {
+        let pause = |ms| command(&["CLIENT", "PAUSE", ms, "WRITE"]);
+        match self.engine {
+            Standalone::Kvrocks(_) => {
+                self.follow(FENCED).await?;
+                self.send(self.mark.commands()).await
+            }
+            Standalone::Redis(_) => {
+                // The mark must not show a pause that is refused, and a long pause must not begin without its mark.
+                self.send([pause("1")]).await?;
+                self.mark.is_paused = true;
+                self.send([pause(PAUSE_MS)].into_iter().chain(self.mark.commands()))
+                    .await
+            }
+        }
+    }
+
+    /// Returns whether there were any.
+    async fn close_other_sessions(&self) -> Result<bool, NodeError> {
+        let mut commands = Pipeline::new();
+        commands.cmd("CLIENT").arg("ID").cmd("CLIENT").arg("LIST");
+        let (own, list): (u64, Vec<u8>) = self.link.ask_all(self.node, &commands).await?;
+        let (name, own, list) = (
+            format!(" name={CLIENT_NAME} "),
+            own.to_string(),
+            String::from_utf8_lossy(&list),
+        );
+        let sessions = list.lines().filter(|line| line.contains(&name));
+        let ids = sessions.filter_map(|line| line.strip_prefix("id=")?.split(' ').next());
+        let kills: Vec<Cmd> = ids
+            .filter(|id| *id != own)
+            .map(|id| command(&["CLIENT", "KILL", "ID", id]))
+            .collect();
+        match kills.is_empty() {
+            true => Ok(false),
+            false => self.send(kills).await.map(|()| true),
+        }
+    }
+
+    /// Writes the mark of a node that is not fenced. Its pause ends in the same request, so the mark never hides one.
+    async fn write_mark(&mut self) -> Result<(), NodeError> {
+        self.mark.is_paused = false;
+        let mut commands = self.mark.commands();
+        if matches!(self.engine, Standalone::Redis(_)) {
+            commands.push(command(&["CLIENT", "UNPAUSE"]));
+        }
+        self.send(commands).await
+    }
+
+    async fn require_replicas(&self, count: Option<u32>) -> Result<(), NodeError> {
+        let set = |name, value: &str| command(&["CONFIG", "SET", name, value]);
+        match count {
+            Some(count) => {
+                self.send([
+                    set("min-replicas-max-lag", MAX_LAG_S),
+                    set("min-replicas-to-write", &count.to_string()),
+                ])
+                .await
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// A node without a file that it can rewrite gets its role again after each restart.
+    async fn persist(&self) -> Result<(), NodeError> {
+        match self.send([command(&["CONFIG", "REWRITE"])]).await {
+            Err(NodeError::Refused(_)) => Ok(()),
+            written => written,
+        }
+    }
+
+    async fn send(&self, commands: impl IntoIterator<Item = Cmd>) -> Result<(), NodeError> {
+        let mut all = Pipeline::new();
+        for command in commands {
+            all.add_command(command);
+        }
+        self.link.ask_all::<Value>(self.node, &all).await.map(drop)
+    }
+}

@@ -1,0 +1,140 @@
+//! A node as the store has it.
+
+use portolan_engine::{NodeAddr, NodeId, Role};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::placement::Placement;
+
+/// A server in a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Node {
+    /// Its id in the cluster.
+    pub id: NodeId,
+    /// Its address.
+    pub addr: NodeAddr,
+    /// Its role.
+    pub role: Role,
+    /// When it was added, in seconds since 1970.
+    pub created_at: u64,
+    /// The user to log in as; none for the default user.
+    #[serde(default)]
+    pub username: Option<String>,
+    /// Its password, sealed with the cluster key, in base64; none if it needs none.
+    pub sealed_password: Option<String>,
+    /// Whether it has writes that its shard does not have, and may keep them.
+    #[serde(default)]
+    pub needs_resync: bool,
+    /// Its sequence number when such writes were last found.
+    #[serde(default)]
+    pub strayed_at: u64,
+    /// Whether it was seen with all data of its master since it last became a replica.
+    #[serde(default)]
+    pub has_synced: bool,
+    /// The version at which it last had its shard's data; 0 if it never had.
+    #[serde(default = "first_version")]
+    pub synced_at: u64,
+    /// The version of its topology, if it is higher than the cluster's: then it came from outside Portolan.
+    #[serde(default)]
+    pub version_ahead: Option<u64>,
+    /// Where its history left the shard's, if it was replaced as the master because it came back with less data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_up_to: Option<u64>,
+    /// Whether a migration keeps it from persisting its topology, although its operator has it do that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_volatile: bool,
+    /// Its site and its priority.
+    #[serde(default, skip_serializing_if = "Placement::is_empty")]
+    pub placement: Placement,
+    /// Whether an operator has taken it out of service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_drained: bool,
+    /// Why clients should avoid it, as the leader has last seen it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outage: Option<Outage>,
+    /// Whether Portolan, and not its operator, keeps it out of the nodes' own elections.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_kept_from_elections: bool,
+}
+
+/// Why clients should avoid a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Outage {
+    /// It does not answer. For a master, a majority of the voters says so.
+    Down,
+    /// Another server answers at its address.
+    Stranger,
+    /// It is a replica that is not linked to its master, or lags by more than `replica_max_lag`.
+    Behind,
+}
+
+/// The value for nodes that were stored before this field existed.
+fn first_version() -> u64 {
+    1
+}
+
+impl Node {
+    /// Whether it is a replica that readers may be sent to.
+    pub fn serves_reads(&self) -> bool {
+        let has_data = self.has_synced && !self.needs_resync;
+        self.role == Role::Slave && has_data && self.outage.is_none() && !self.is_drained
+    }
+
+    /// Whether it is a drained replica, whose outage is no alarm.
+    pub fn is_resting(&self) -> bool {
+        self.is_drained && self.role == Role::Slave
+    }
+
+    /// Whether its operator has told Portolan not to make it a master.
+    pub fn is_barred(&self) -> bool {
+        self.is_drained || self.placement.priority == Some(0)
+    }
+
+    /// Keeps it from becoming the master until it has a full copy of its master's data, whatever its sequence number.
+    pub fn require_resync(&mut self) {
+        (self.needs_resync, self.strayed_at) = (true, 0);
+    }
+
+    /// A node of which nothing is known yet.
+    pub fn new(node: NewNode, role: Role) -> Self {
+        Self {
+            id: node.id,
+            addr: node.addr,
+            role,
+            created_at: node.created_at,
+            username: node.username,
+            sealed_password: node.sealed_password,
+            needs_resync: false,
+            strayed_at: 0,
+            has_synced: false,
+            synced_at: 0,
+            version_ahead: None,
+            shared_up_to: None,
+            is_volatile: false,
+            placement: node.placement,
+            is_drained: false,
+            outage: None,
+            is_kept_from_elections: false,
+        }
+    }
+}
+
+/// A node to add.
+#[derive(Debug, Clone)]
+pub struct NewNode {
+    /// The node's id.
+    pub id: NodeId,
+    /// Its address.
+    pub addr: NodeAddr,
+    /// None for the default user.
+    pub username: Option<String>,
+    /// As in [`Node`].
+    pub sealed_password: Option<String>,
+    /// In seconds since 1970.
+    pub created_at: u64,
+    /// Its sequence number: more than 0 if it was emptied and is not new.
+    pub sequence: u64,
+    /// Its site and its priority.
+    pub placement: Placement,
+}

@@ -1,0 +1,137 @@
+//! Where the nodes of a cluster stand, and which of them should be masters.
+
+use std::collections::{BTreeSet, HashMap};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::error::ShardsError;
+use crate::model::{Cluster, NewNode, Shard};
+use crate::names::Name;
+
+/// The priority of a server whose operator has set none.
+pub const DEFAULT_PRIORITY: u32 = 100;
+
+/// What an operator says about a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Placement {
+    /// Its site, by the name that it has in DNS steering.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
+    /// Among replicas with the same data, the lowest becomes the master, and 0 never does. If left out, the server's
+    /// own `replica-priority`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub priority: Option<u32>,
+}
+
+impl Placement {
+    /// Whether nothing is set.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Checks the name of the site.
+    pub fn check(&self) -> Result<(), ShardsError> {
+        let site = self.site.as_deref().map(str::parse::<Name>).transpose();
+        site.map(drop).map_err(ShardsError::invalid_name("site"))
+    }
+}
+
+/// Orders nodes so that each `per_shard` consecutive ones are at as many sites and hosts as possible. The first of
+/// them has the best priority, and among equals is on the host with the fewest masters.
+pub fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> {
+    let count = (nodes.len() / per_shard).max(1);
+    let given: HashMap<_, _> = nodes
+        .iter()
+        .map(|node| node.addr.clone())
+        .zip(0..)
+        .collect();
+    // Neighbours in this order go to different shards.
+    nodes.sort_by_cached_key(|node| (node.placement.site.clone(), node.addr.host().to_owned()));
+    let mut shards = vec![vec![]; count];
+    for (at, node) in nodes.into_iter().enumerate() {
+        shards[at % count].push(node);
+    }
+    let mut masters: HashMap<String, usize> = HashMap::new();
+    for shard in &mut shards {
+        shard.sort_by_key(|node| {
+            let priority = node.placement.priority.unwrap_or(DEFAULT_PRIORITY);
+            (
+                priority == 0,
+                priority,
+                masters.get(node.addr.host()),
+                given.get(&node.addr),
+            )
+        });
+        if let Some(master) = shard.first() {
+            *masters.entry(master.addr.host().to_owned()).or_default() += 1;
+        }
+    }
+    shards.concat()
+}
+
+impl Shard {
+    /// The sites of its nodes.
+    pub fn sites(&self) -> BTreeSet<&str> {
+        self.nodes
+            .iter()
+            .filter_map(|node| node.placement.site.as_deref())
+            .collect()
+    }
+
+    /// The site of its master.
+    pub fn master_site(&self) -> Option<&str> {
+        self.master()?.placement.site.as_deref()
+    }
+}
+
+/// One sentence for each shard whose master and replicas are all in one place.
+pub fn warnings(cluster: &Cluster) -> impl Iterator<Item = String> {
+    cluster.shards.iter().enumerate().filter_map(|(index, shard)| {
+        let [first, _, ..] = &shard.nodes[..] else {
+            return None;
+        };
+        let (site, host) = (&first.placement.site, first.addr.host());
+        let mut nodes = shard.nodes.iter();
+        match site {
+            Some(site) if nodes.clone().all(|it| it.placement.site.as_ref() == Some(site)) => {
+                Some(format!("shard {index} has all copies in one place, the site {site}: add a replica elsewhere"))
+            }
+            // Nodes at different sites may be reached through one host.
+            _ if shard.sites().len() < 2 && nodes.all(|it| it.addr.host() == host) => {
+                Some(format!("shard {index} has all copies in one place, the host {host}: add a replica elsewhere"))
+            }
+            _ => None,
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::model::samples::new;
+
+    proptest! {
+        #[test]
+        fn no_shard_has_more_than_its_share_of_a_site_or_host(places in prop::collection::vec((0..3u8, 0..3u8, 0..3u32), 12), per_shard in 1..5usize) {
+            let nodes: Vec<_> = places.iter().zip(1..).map(|((site, host, priority), port)| NewNode {
+                addr: format!("h{site}{host}:{port}").parse().unwrap(),
+                placement: Placement { site: Some(site.to_string()), priority: Some(*priority) },
+                ..new(1)
+            }).collect();
+            let spread = spread(nodes.clone(), per_shard);
+            prop_assert_eq!(spread.iter().map(|it| &it.id).collect::<BTreeSet<_>>().len(), 12);
+            for shard in spread.chunks(per_shard) {
+                for place in shard.iter().flat_map(|it| [&it.addr.host()[..2], it.addr.host()]) {
+                    let there = |nodes: &[NewNode]| nodes.iter().filter(|it| it.addr.host().starts_with(place)).count();
+                    prop_assert!(there(shard) <= there(&nodes).div_ceil(12 / per_shard));
+                }
+                let best = shard.iter().filter_map(|it| it.placement.priority).filter(|it| *it > 0).min();
+                prop_assert_eq!(shard[0].placement.priority, best.or(Some(0)));
+            }
+        }
+    }
+}

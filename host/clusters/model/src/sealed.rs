@@ -1,0 +1,43 @@
+//! The secrets in the document of a cluster, and the contexts for which they are sealed.
+
+use portolan_consensus::Space;
+use portolan_engine::NodeId;
+use portolan_keyring::{Sealed, SealedDocuments};
+
+use crate::keys;
+use crate::model::Cluster;
+
+/// The documents with secrets.
+pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<Cluster>()];
+
+/// The context of the settings for TLS.
+pub const TLS_CONTEXT: &str = "shards/tls";
+
+impl Sealed for Cluster {
+    const SPACE: Space = Space::Shards;
+    const PREFIX: &'static str = keys::CLUSTERS;
+
+    fn visit(&mut self, key: &str, secrets: &mut portolan_keyring::Secrets<'_>) {
+        if let Some(sealed) = &mut self.sealed_tls {
+            let mut text = sealed.to_string();
+            secrets.visit(
+                || format!("the TLS settings of {key}"),
+                TLS_CONTEXT,
+                &mut text,
+            );
+            *sealed = text.into();
+        }
+        let in_shards = self.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
+        for node in in_shards.chain(&mut self.leaving) {
+            if let Some(sealed) = &mut node.sealed_password {
+                let name = || format!("the password of node {}", node.addr);
+                secrets.visit(name, &context(&node.id), sealed);
+            }
+        }
+    }
+}
+
+/// The context of a node's password.
+pub fn context(id: &NodeId) -> String {
+    format!("shards/node/{id}/password")
+}

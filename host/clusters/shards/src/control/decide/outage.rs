@@ -1,0 +1,83 @@
+//! Which nodes clients should avoid. It is in the store, so DNS and the Sentinel port of every member agree on it.
+
+use portolan_engine::{ClusterState, NodeError, Probe, Role};
+
+use super::{RoundInputs, RoundPlan};
+use crate::model::{Node, Outage};
+use crate::probed::{ProbeResult, ProbedShard};
+
+/// After so many probes without a link, a replica is behind. A new master costs it one.
+const APART: u32 = 2;
+
+pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
+    if !inputs.is_upgraded || !inputs.observation.is_settled {
+        return;
+    }
+    let planned = &mut plan.cluster.shards[shard.index].nodes;
+    for (planned, (node, seen)) in planned.iter_mut().zip(shard.nodes()) {
+        planned.outage = outage(inputs, shard, node, seen);
+    }
+    // The fence of a master that is cut off, or has lost data, stays as it is.
+    if let Some((master, Ok(probe))) = shard.master()
+        && inputs.health.is_trusted(&master.id, probe)
+        && probe.cluster_state == ClusterState::At(plan.cluster.version)
+    {
+        let cluster = &mut plan.cluster;
+        match (cluster.settings.min_replicas_to_write, cluster.min_replicas) {
+            (None, Some(0)) => cluster.min_replicas = None,
+            _ => cluster.fit_min_replicas(shard.index),
+        }
+    }
+}
+
+fn outage(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+    node: &Node,
+    seen: &ProbeResult,
+) -> Option<Outage> {
+    let is_master = node.role == Role::Master;
+    let is_agreed = !is_master
+        || inputs
+            .evidence(shard)
+            .votes
+            .is_some_and(|it| it.is_majority());
+    match seen {
+        Err(NodeError::Stranger(_)) if is_agreed => Some(Outage::Stranger),
+        Err(NodeError::Loading) if !is_master => Some(Outage::Behind),
+        Err(_) if is_agreed && inputs.health.is_down(&node.id) => Some(Outage::Down),
+        Err(_) => node.outage,
+        Ok(probe) => {
+            (!is_master && is_behind(inputs, shard, node, probe)).then_some(Outage::Behind)
+        }
+    }
+}
+
+fn is_behind(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, node: &Node, probe: &Probe) -> bool {
+    let (health, was_out) = (inputs.health, node.outage.is_some());
+    if !probe.is_linked {
+        // While the master is down, no replica is linked, and readers have nowhere better to go.
+        let has_lost = health.sequence_before(&node.id) > Some(probe.sequence);
+        let is_master = probe.role == Role::Master && !shard.shard.has_handed_over(node);
+        return was_out || has_lost || is_master || health.apart(&node.id) >= APART;
+    }
+    let Some((master, Ok(theirs))) = shard.master().filter(|_| shard.shard.is_followed_by(probe))
+    else {
+        return was_out;
+    };
+    // The two probes are not simultaneous, so the replica is compared with the master's probe before.
+    let goal = health
+        .sequence_before(&master.id)
+        .unwrap_or(u64::MAX)
+        .min(theirs.sequence);
+    let limit = inputs
+        .cluster
+        .settings
+        .replica_max_lag
+        .unwrap_or_default()
+        .of(inputs.cluster.engine);
+    // One that is near the limit does not come and go.
+    limit.is_some_and(|limit| {
+        goal.saturating_sub(probe.sequence) > if was_out { limit / 2 } else { limit }
+    })
+}

@@ -1,0 +1,140 @@
+//! The passwords of nodes, and the settings for TLS with their private key. They are sealed with the cluster key in
+//! the store, and in plain text only on the way to a node.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use parking_lot::Mutex;
+use portolan_cluster_model::sealed::{TLS_CONTEXT, context};
+use portolan_consensus::ClusterKey;
+use portolan_engine::{NodeAccess, NodeId, NodeTls, TlsSettings};
+use tokio::time::Instant;
+use zeroize::Zeroizing;
+
+use crate::error::ShardsError;
+use crate::group::Group;
+use crate::model::{Cluster, Node};
+
+/// Settings for TLS that were not used for so long leave the memory when others are opened.
+const UNUSED: Duration = Duration::from_secs(600);
+
+/// Seals and opens secrets.
+#[derive(Clone)]
+pub(crate) struct NodeSecrets {
+    group: Arc<dyn Group>,
+    /// By their sealed text, with the time of their last use.
+    opened_tls: Arc<Mutex<OpenedTls>>,
+}
+
+type OpenedTls = HashMap<Arc<str>, (NodeTls, Instant)>;
+
+impl NodeSecrets {
+    pub(crate) fn new(group: Arc<dyn Group>) -> Self {
+        Self {
+            group,
+            opened_tls: Arc::default(),
+        }
+    }
+
+    /// Seals a node's password; none for an empty one.
+    pub(crate) fn seal(&self, id: &NodeId, password: &str) -> Result<Option<String>, ShardsError> {
+        if password.is_empty() {
+            return Ok(None);
+        }
+        let sealed = self.key()?.seal(&context(id), password.as_bytes());
+        Ok(Some(STANDARD.encode(sealed)))
+    }
+
+    /// A node's password; none if it needs none.
+    pub(crate) fn open(&self, node: &Node) -> Result<Option<Zeroizing<String>>, ShardsError> {
+        let Some(sealed) = &node.sealed_password else {
+            return Ok(None);
+        };
+        self.unseal(sealed, &context(&node.id), |reason| {
+            format!("the password of node {}: {reason}", node.addr)
+        })
+        .map(Some)
+    }
+
+    /// Checks and seals settings for TLS.
+    pub(crate) fn seal_tls(
+        &self,
+        settings: Option<&TlsSettings>,
+    ) -> Result<Option<Arc<str>>, ShardsError> {
+        let Some(settings) = settings else {
+            return Ok(None);
+        };
+        prepare(settings)?;
+        // A plain struct: serde_json cannot fail on it.
+        let plain = Zeroizing::new(serde_json::to_vec(settings).unwrap_or_default());
+        Ok(Some(
+            STANDARD
+                .encode(self.key()?.seal(TLS_CONTEXT, &plain))
+                .into(),
+        ))
+    }
+
+    pub(crate) fn open_tls(&self, sealed: &str) -> Result<TlsSettings, ShardsError> {
+        let describe = |reason| format!("the TLS settings of the cluster: {reason}");
+        let plain = self.unseal(sealed, TLS_CONTEXT, describe)?;
+        serde_json::from_str(&plain)
+            .map_err(|error| ShardsError::Secret(describe(error.to_string())))
+    }
+
+    /// Sealed settings, ready for connections. The same text gives the same value, so that connections are kept.
+    pub(crate) fn tls(&self, sealed: Option<&Arc<str>>) -> Result<Option<NodeTls>, ShardsError> {
+        let Some(sealed) = sealed else {
+            return Ok(None);
+        };
+        let mut opened = self.opened_tls.lock();
+        if let Some((tls, used)) = opened.get_mut(sealed) {
+            *used = Instant::now();
+            return Ok(Some(tls.clone()));
+        }
+        let tls = prepare(&self.open_tls(sealed)?)?;
+        opened.retain(|_, (_, used)| used.elapsed() < UNUSED);
+        opened.insert(Arc::clone(sealed), (tls.clone(), Instant::now()));
+        Ok(Some(tls))
+    }
+
+    fn unseal(
+        &self,
+        sealed: &str,
+        context: &str,
+        describe: impl Fn(String) -> String,
+    ) -> Result<Zeroizing<String>, ShardsError> {
+        let broken = |reason| ShardsError::Secret(describe(reason));
+        let bytes = STANDARD
+            .decode(sealed)
+            .map_err(|error| broken(error.to_string()))?;
+        let plain = self
+            .key()?
+            .open(context, &bytes)
+            .map_err(|error| broken(error.to_string()))?;
+        let text = std::str::from_utf8(&plain).map_err(|error| broken(error.to_string()))?;
+        Ok(Zeroizing::new(text.to_owned()))
+    }
+
+    pub(crate) fn access(&self, cluster: &Cluster, node: &Node) -> Result<NodeAccess, ShardsError> {
+        Ok(NodeAccess {
+            addr: node.addr.clone(),
+            username: node.username.clone(),
+            password: self.open(node)?,
+            tls: self.tls(cluster.sealed_tls.as_ref())?,
+        })
+    }
+
+    fn key(&self) -> Result<ClusterKey, ShardsError> {
+        self.group.key().ok_or_else(|| {
+            ShardsError::Secret("this member has no cluster key yet: it belongs to no group".into())
+        })
+    }
+}
+
+fn prepare(settings: &TlsSettings) -> Result<NodeTls, ShardsError> {
+    NodeTls::new(settings)
+        .map_err(|error| ShardsError::invalid(format!("tls.{}", error.field), error.reason))
+}

@@ -1,0 +1,198 @@
+//! Takes nodes out of service, and back.
+
+use std::time::Duration;
+
+use portolan_engine::{NodeId, Role};
+use tokio::time::{Instant, sleep};
+
+use super::FailoverRequest;
+use crate::error::ShardsError;
+use crate::events::EventKind;
+use crate::model::{Cluster, Outage};
+use crate::names::ClusterRef;
+use crate::shards::Shards;
+
+/// How long a replica may take to catch up with a master that is drained, in milliseconds.
+const CATCH_UP_MS: u64 = 4_000;
+/// The longest wait for a node that resumes.
+const MAX_WAIT: Duration = Duration::from_secs(60);
+const LOOK_AGAIN: Duration = Duration::from_millis(50);
+
+impl Shards {
+    /// Keeps a node out of failovers, alarms and the readers' record. A master hands over first, without a loss.
+    /// `node` is an id or an address.
+    ///
+    /// # Errors
+    /// Those of [`Shards::fail_over`], unless `force` drains a master that stays one.
+    pub async fn drain_node(
+        &self,
+        namespace: &str,
+        name: &str,
+        node: &str,
+        force: bool,
+    ) -> Result<(), ShardsError> {
+        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        self.store.check_upgraded()?;
+        let (index, node) = stored.document.find_node(node)?;
+        if node.role == Role::Master {
+            let request = FailoverRequest {
+                sync_timeout_ms: CATCH_UP_MS,
+                ..FailoverRequest::default()
+            };
+            if let Err(error) = self.fail_over(namespace, name, index, &request).await
+                && !force
+            {
+                return Err(error);
+            }
+        }
+        let drained = self.store.update(&cluster_ref, |cluster| {
+            let (index, now) = cluster.find_node(node.id.as_str())?;
+            if now.role == Role::Master && !force {
+                return Err(ShardsError::Conflict(format!(
+                    "{} has become the master meanwhile: try again",
+                    now.addr
+                )));
+            }
+            let event = (!now.is_drained)
+                .then(|| (EventKind::NodeDrained, format!("{} is drained", now.addr)));
+            cluster.change_node(&node.id, |node| node.is_drained = true);
+            cluster.fit_min_replicas(index);
+            Ok(Vec::from_iter(event))
+        });
+        self.announce(&cluster_ref, &drained.await?, &node.id).await;
+        Ok(())
+    }
+
+    /// Ends the drain of a node once it has caught up, or at once with `force`.
+    ///
+    /// # Errors
+    /// [`ShardsError::Unavailable`] with the reason if it has not within `timeout`. It stays drained then.
+    pub async fn resume_node(
+        &self,
+        namespace: &str,
+        name: &str,
+        node: &str,
+        timeout: Duration,
+        force: bool,
+    ) -> Result<(), ShardsError> {
+        if timeout > MAX_WAIT {
+            return Err(ShardsError::invalid(
+                "timeout_ms",
+                format!(
+                    "{} is more than {}",
+                    timeout.as_millis(),
+                    MAX_WAIT.as_millis()
+                ),
+            ));
+        }
+        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let (_, node) = stored.document.find_node(node)?;
+        if !node.is_drained {
+            return Ok(());
+        }
+        if !force {
+            let deadline = Instant::now() + timeout;
+            self.wait_until_ready(&cluster_ref, &node.id, deadline)
+                .await?;
+            // A restart between two probes leaves no outage. The leader must know the new process before that becomes
+            // a master, and shows that it does by removing this one.
+            let doubted = self.store.update(&cluster_ref, |cluster| {
+                cluster.change_node(&node.id, |node| node.outage = Some(Outage::Behind));
+                Ok(vec![])
+            });
+            let options = self.nodes.options.with(&doubted.await?.settings);
+            let round = (2 * (options.probe_interval() + options.probe_timeout())).min(MAX_WAIT);
+            self.wait_until_ready(&cluster_ref, &node.id, deadline.max(Instant::now() + round))
+                .await?;
+        }
+        let resumed = self.store.update(&cluster_ref, |cluster| {
+            let (_, now) = cluster.find_node(node.id.as_str())?;
+            let event = now.is_drained.then(|| {
+                (
+                    EventKind::NodeResumed,
+                    format!("{} is in service again", now.addr),
+                )
+            });
+            cluster.change_node(&node.id, |node| node.is_drained = false);
+            Ok(Vec::from_iter(event))
+        });
+        self.announce(&cluster_ref, &resumed.await?, &node.id).await;
+        Ok(())
+    }
+
+    /// Has a node leave or join the nodes' own elections, and its master stop counting on it, before the operator goes
+    /// on. The leader tries again where this fails.
+    async fn announce(&self, cluster_ref: &ClusterRef, cluster: &Cluster, id: &NodeId) {
+        let has_fence = cluster.min_replicas.is_some();
+        self.nodes
+            .push_to(cluster_ref, cluster, false, |it| match it.role {
+                Role::Master => has_fence,
+                Role::Slave => it.id == *id && cluster.uses_gossip(),
+            })
+            .await;
+    }
+
+    async fn wait_until_ready(
+        &self,
+        cluster_ref: &ClusterRef,
+        id: &NodeId,
+        deadline: Instant,
+    ) -> Result<(), ShardsError> {
+        let mut goal = None;
+        loop {
+            let cluster = self.store.cluster(cluster_ref).await?.document;
+            match self.check_ready(&cluster, id, &mut goal).await {
+                Err(ShardsError::Unavailable(_)) if Instant::now() < deadline => {
+                    sleep(LOOK_AGAIN).await
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// `goal` is what the master had when the replica was first seen to follow it. Under load, it never has all.
+    async fn check_ready(
+        &self,
+        cluster: &Cluster,
+        id: &NodeId,
+        goal: &mut Option<u64>,
+    ) -> Result<(), ShardsError> {
+        let (index, node) = cluster.find_node(id.as_str())?;
+        let shard = &cluster.shards[index];
+        let waits = |reason: String| {
+            ShardsError::Unavailable(format!("{} stays drained: {reason}", node.addr))
+        };
+        let master = self
+            .nodes
+            .probe(cluster, shard.master().unwrap_or(node))
+            .await;
+        let probe = self
+            .nodes
+            .probe(cluster, node)
+            .await
+            .map_err(|error| waits(format!("it {error}")))?;
+        let master = master.map_err(|error| waits(format!("its master {error}")))?;
+        if node.role == Role::Slave {
+            if !probe.is_linked || !shard.is_followed_by(&probe) || probe.is_cluster_down {
+                return Err(waits("it does not follow its master yet".into()));
+            }
+            let lag = goal
+                .get_or_insert(master.sequence)
+                .saturating_sub(probe.sequence);
+            if lag > 0 && probe.sequence < master.sequence {
+                return Err(waits(format!(
+                    "it is {lag} {} behind its master",
+                    cluster.engine.unit_of_lag()
+                )));
+            }
+        }
+        match node.outage.is_none()
+            && (node.role == Role::Master || node.has_synced && !node.needs_resync)
+        {
+            true => Ok(()),
+            false => Err(waits(
+                "the leader has not seen it with its shard's data yet".into(),
+            )),
+        }
+    }
+}

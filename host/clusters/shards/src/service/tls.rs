@@ -1,0 +1,85 @@
+//! Sets and replaces how a cluster's nodes are reached over TLS.
+
+use futures_util::future::join_all;
+use portolan_engine::TlsSettings;
+
+use crate::error::ShardsError;
+use crate::model::{Cluster, Node};
+use crate::shards::Shards;
+use crate::views::{CertificateUsage, CertificateView};
+
+impl Shards {
+    /// Replaces a cluster's settings for TLS; none for connections in clear. All members use them from their next
+    /// request on.
+    ///
+    /// # Errors
+    /// Without `force`, [`ShardsError::Conflict`] if a node that is up does not take them, or no node answers.
+    pub async fn set_tls(
+        &self,
+        namespace: &str,
+        name: &str,
+        settings: Option<TlsSettings>,
+        force: bool,
+    ) -> Result<(), ShardsError> {
+        let cluster = self.find(namespace, name).await?.1.document;
+        let sealed_tls = self.nodes.secrets.seal_tls(settings.as_ref())?;
+        if !force {
+            let tried = Cluster {
+                sealed_tls: sealed_tls.clone(),
+                ..cluster.clone()
+            };
+            let (before, after) =
+                tokio::join!(self.nodes.probe_all(&cluster), self.nodes.probe_all(&tried));
+            let is_proven = after.iter().any(Result::is_ok);
+            for (((_, node), before), after) in cluster.nodes().zip(before).zip(after) {
+                if let Err(error) = after
+                    && (before.is_ok()
+                        || !is_proven
+                        || matches!(error, portolan_engine::NodeError::Tls(_)))
+                {
+                    return Err(ShardsError::Conflict(format!(
+                        "with these settings, {} {error}; nothing was changed: correct them, or store them with `force`",
+                        node.addr
+                    )));
+                }
+            }
+        }
+        let noted = self.note(namespace, name, |cluster| {
+            cluster.sealed_tls.clone_from(&sealed_tls);
+            Ok(())
+        });
+        noted.await.map(drop)
+    }
+
+    /// A cluster's settings for TLS, with the private key in clear.
+    pub async fn tls_settings(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<TlsSettings>, ShardsError> {
+        let sealed = self.find(namespace, name).await?.1.document.sealed_tls;
+        sealed
+            .map(|sealed| self.nodes.secrets.open_tls(&sealed))
+            .transpose()
+    }
+
+    /// The certificates that these nodes present.
+    pub(super) async fn node_certificates(
+        &self,
+        cluster: &Cluster,
+        nodes: &[&Node],
+    ) -> Vec<CertificateView> {
+        let Ok(Some(tls)) = &self.nodes.secrets.tls(cluster.sealed_tls.as_ref()) else {
+            return vec![];
+        };
+        let patience = self.nodes.options.with(&cluster.settings).probe_timeout();
+        let asked = nodes.iter().map(|node| async move {
+            let info = tls.certificate_of(&node.addr, patience).await?;
+            Some(CertificateView {
+                name: node.addr.to_string(),
+                ..CertificateView::of(CertificateUsage::Node, &info)
+            })
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+}
