@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use portolan_tests::{ManagedCluster, RedisServer, Setup, eventually};
 use serde_json::{Map, Value};
-use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use crate::verdict::Verdict;
@@ -27,9 +26,6 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
 }
 
 async fn create_replica_set(portolan: &ManagedCluster, name: &str, nodes: &[RedisServer]) {
-    // Each creation rewrites the namespace's list of clusters, so concurrent ones conflict.
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
-    let _turn = ONE_AT_A_TIME.lock().await;
     let mut request = ManagedCluster::request(nodes, nodes.len());
     request["name"] = name.into();
     portolan.create_from(&request).await;

@@ -5,28 +5,16 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use portolan_lines::{ClusterTarget, NodeRole};
-use portolan_shards::{CLUSTER_PREFIX, Cluster, Node, Shards, ShardsError};
+use portolan_shards::{CLUSTER_PREFIX, Node, Shards};
 use portolan_steering::{Clusters, NodesUnknown};
 
 /// The clusters that this daemon manages, as steering sees them.
 pub(crate) struct ClusterNodes(pub(crate) Arc<Shards>);
 
-impl ClusterNodes {
-    async fn topology(&self, target: &ClusterTarget) -> Result<Cluster, ShardsError> {
-        let (namespace, cluster) = (&target.namespace, &target.cluster);
-        let missing =
-            || ShardsError::NotFound(format!("cluster {cluster} in namespace {namespace}"));
-        let name = format!("{namespace}/{cluster}")
-            .parse()
-            .map_err(|_| missing())?;
-        self.0.topology(&name).await?.ok_or_else(missing)
-    }
-}
-
 #[async_trait]
 impl Clusters for ClusterNodes {
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown> {
-        let topology = self.topology(target).await;
+        let topology = self.0.topology(&target.namespace, &target.cluster).await;
         let all = topology.map_err(|it| NodesUnknown(it.to_string()))?.shards;
         let shards = match target.shard {
             None => &all[..],

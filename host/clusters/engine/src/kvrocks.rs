@@ -21,10 +21,12 @@ use crate::engine::Engine;
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
 use crate::info::{field, number, replication, without_cluster_mode};
+use crate::kind::{ClusterMode, EngineKind};
 use crate::link::{NodeConnections, command};
 use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
+use crate::risks;
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
 
@@ -108,25 +110,7 @@ impl Engine for Kvrocks {
     }
 
     async fn risks(&self, node: &NodeAccess) -> Result<Vec<String>, NodeError> {
-        let mut risks = vec![];
-        if !self.compares_histories(node).await? {
-            risks.push(
-                "`use-rsid-psync` is off, so a replica follows a master that has lost its last writes and keeps \
-                 other contents: switch it on"
-                    .to_owned(),
-            );
-        }
-        let no_log = self
-            .links
-            .setting(node, "rocksdb.write_options.disable_wal");
-        if no_log.await?.as_deref() == Some("yes") {
-            risks.push(
-                "`rocksdb.write_options.disable_wal` is on, so a crash loses writes and replicas get none: switch \
-                 it off"
-                    .to_owned(),
-            );
-        }
-        Ok(risks)
+        risks::find(EngineKind::Kvrocks, ClusterMode::Sharded, &self.links, node).await
     }
 
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {

@@ -6,6 +6,7 @@
 //! * `names`, `slots`, `keyslot`, `kind`: addresses and ids of nodes, hash slots, kinds of servers.
 //! * `node`, `figures`, `topology`, `forks`, `migration`: the arguments and results of an engine.
 //! * `strays`: finds the writes that only a future replica has.
+//! * `risks`: finds the settings that invite the loss of data.
 //! * `engine`: the port; `engines` picks the engine for a kind of server.
 //! * `kvrocks`, `redis`: the engines for real servers; `link` holds their connections, `info` reads `INFO`.
 //! * `standalone`: the engine for replica sets of all three; `sentinel` asks a Sentinel about one.
@@ -30,6 +31,7 @@ mod migration;
 mod names;
 mod node;
 mod redis;
+mod risks;
 mod sentinel;
 mod slots;
 mod standalone;

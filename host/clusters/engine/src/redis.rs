@@ -22,10 +22,12 @@ use self::view::GossipView;
 use crate::engine::Engine;
 use crate::figures::NodeFigures;
 use crate::info::{field, number, without_cluster_mode};
+use crate::kind::{ClusterMode, EngineKind};
 use crate::link::{NodeConnections, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
 use crate::names::NodeId;
 use crate::node::{Inspection, NodeAccess, NodeError, Peer, Probe, SlotStatistics, Statistics};
+use crate::risks;
 use crate::slots::{SLOTS, SlotSet};
 use crate::topology::{Pushed, Topology};
 
@@ -97,18 +99,7 @@ impl Engine for Redis {
     }
 
     async fn risks(&self, node: &NodeAccess) -> Result<Vec<String>, NodeError> {
-        let info: String = self.ask(node, &["INFO", "persistence"]).await?;
-        if field(&info, "aof_enabled") == Some("1") {
-            return Ok(vec![]);
-        }
-        let returns = match self.links.setting(node, "save").await?.as_deref() {
-            Some("") => "empty",
-            _ => "with its last snapshot",
-        };
-        Ok(vec![format!(
-            "`appendonly` is off, so a master that crashes returns {returns}, and its replicas copy that \
-             unless Portolan is quicker: switch it on"
-        )])
+        risks::find(EngineKind::Redis, ClusterMode::Sharded, &self.links, node).await
     }
 
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {

@@ -17,14 +17,15 @@ use crate::clusterx::{Applied, Clusterx, PushMode, id_at};
 use crate::engine::Engine;
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
-use crate::info::{field, keyspace, number};
-use crate::kind::EngineKind;
+use crate::info::{keyspace, number};
+use crate::kind::{ClusterMode, EngineKind};
 use crate::kvrocks::Kvrocks;
 use crate::link::{NodeConnections, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, Statistics};
 use crate::redis::Redis;
+use crate::risks;
 use crate::slots::SlotSet;
 use crate::topology::{Pushed, Role, Topology};
 
@@ -139,19 +140,7 @@ impl Engine for Standalone {
     }
 
     async fn risks(&self, node: &NodeAccess) -> Result<Vec<String>, NodeError> {
-        let mut risks = self.server().risks(node).await?;
-        let info: String = self
-            .links()
-            .ask(node, &command(&["INFO", "server"]))
-            .await?;
-        if field(&info, "config_file") == Some("") {
-            risks.push("there is no configuration file, so a server that restarts forgets its role, and may take writes \
-                 until Portolan has noticed: start it with a file that it can rewrite".to_owned());
-        }
-        if self.is_writable_as_replica(node).await? {
-            risks.push("`slave-read-only` is off, so a former master takes writes that nobody else gets: switch it on".to_owned());
-        }
-        Ok(risks)
+        risks::find(self.kind(), ClusterMode::ReplicaSet, self.links(), node).await
     }
 
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {

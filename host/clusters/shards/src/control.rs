@@ -45,6 +45,8 @@ use crate::store::ClusterStore;
 /// gives its nodes their first topology. It may run on any member, so the leader cannot wait for it: if it takes longer,
 /// the leader pushes, too, which is harmless and is reported as a repair.
 const LOOK_FOR_CLUSTERS: Duration = Duration::from_millis(500);
+/// A replica set has no slots, but a sharded cluster may take its name before the rounds notice that it was deleted.
+const LOOK_FOR_SLOTS: Duration = Duration::from_secs(10);
 /// How long running tasks may take to end when this member stops leading or shuts down.
 const WIND_UP: Duration = Duration::from_secs(3);
 
@@ -113,9 +115,7 @@ impl Controller {
     pub async fn control(self, cluster_ref: ClusterRef, term: CancellationToken, worker: Worker) {
         let Shards { store, nodes, .. } = &*self.shards;
         let ended = term.child_token();
-        let migrator = Migrator::new(store, nodes, &cluster_ref);
-        let migrations = migrator.run(&ended, worker.part("migrations"));
-        let balance = rebalance::run(&self.shards, &cluster_ref, &ended, worker.part("balance"));
+        let slots = self.move_slots(&cluster_ref, &ended, &worker);
         let removed = removed::run(
             store,
             nodes,
@@ -129,8 +129,37 @@ impl Controller {
                 .await;
             ended.cancel();
         };
-        tokio::join!(rounds, migrations, balance, removed);
+        tokio::join!(rounds, slots, removed);
         store.metrics.forget(&cluster_ref);
+    }
+
+    /// Runs the migrations and the balancing of a cluster, until `ended`.
+    async fn move_slots(
+        &self,
+        cluster_ref: &ClusterRef,
+        ended: &CancellationToken,
+        worker: &Worker,
+    ) {
+        let Shards { store, nodes, .. } = &*self.shards;
+        while matches!(store.here(cluster_ref).await, Ok(Some(it)) if !it.document.mode.is_sharded())
+        {
+            if ended
+                .run_until_cancelled(sleep(LOOK_FOR_SLOTS))
+                .await
+                .is_none()
+            {
+                return;
+            }
+        }
+        let migrator = Migrator::new(store, nodes, cluster_ref);
+        let migrations = Box::pin(migrator.run(ended, worker.part("migrations")));
+        let balance = Box::pin(rebalance::run(
+            &self.shards,
+            cluster_ref,
+            ended,
+            worker.part("balance"),
+        ));
+        tokio::join!(migrations, balance);
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use portolan_consensus::Member;
 use portolan_engine::Engines;
 use prometheus::Registry;
+use tokio::sync::Mutex;
 
 use crate::group::Group;
 use crate::metrics::ClusterMetrics;
@@ -22,6 +23,8 @@ pub struct Shards {
     pub(crate) store: ClusterStore,
     pub(crate) nodes: Nodes,
     pub(crate) policies: Arc<dyn Policies>,
+    /// Held while a cluster is added to a namespace or removed from it.
+    pub(crate) namespace_lock: Mutex<()>,
 }
 
 impl Shards {
@@ -57,6 +60,7 @@ impl Shards {
             nodes: Nodes::new(store.clone(), engines, options),
             store,
             policies,
+            namespace_lock: Mutex::default(),
         }))
     }
 

@@ -29,6 +29,11 @@ impl ShardsTxn for Txn {
     }
 }
 
+/// The error for a cluster that does not exist.
+pub(crate) fn no_cluster(ClusterRef { namespace, cluster }: &ClusterRef) -> ShardsError {
+    ShardsError::NotFound(format!("cluster {cluster} in namespace {namespace}"))
+}
+
 /// Reads and changes documents. Clones share the group.
 #[derive(Clone)]
 pub(crate) struct ClusterStore {
@@ -93,11 +98,8 @@ impl ClusterStore {
         cluster_ref: &ClusterRef,
     ) -> Result<Stored<Cluster>, ShardsError> {
         let key = keys::cluster(cluster_ref);
-        let ClusterRef { namespace, cluster } = cluster_ref;
         let stored = self.load(&key, Consistency::Linearizable).await?;
-        stored.ok_or_else(|| {
-            ShardsError::NotFound(format!("cluster {cluster} in namespace {namespace}"))
-        })
+        stored.ok_or_else(|| no_cluster(cluster_ref))
     }
 
     /// A cluster as this member has stored it. On the leader, that is never behind what the nodes know.

@@ -101,11 +101,8 @@ impl Standalone {
 
 /// The error says what the server is instead, as the end of a sentence.
 pub(super) fn check_server(kind: EngineKind, info: &str) -> Result<(), String> {
-    let mode = info.lines().find_map(|line| {
-        line.strip_prefix("redis_mode:")
-            .or(line.strip_prefix("server_mode:"))
-    });
-    let theirs = match info.contains("\nkvrocks_version:") {
+    let mode = field(info, "server_mode").or_else(|| field(info, "redis_mode"));
+    let theirs = match field(info, "kvrocks_version").is_some() {
         true => EngineKind::Kvrocks,
         false => EngineKind::Redis,
     };

@@ -18,6 +18,11 @@ use crate::store::ClusterStore;
 
 /// How often they are stored, if anything was written. A new process or history is stored at once.
 const EVERY: Duration = Duration::from_secs(10);
+/// How often they are stored if the masters seem to have sent only pings. Otherwise each idle cluster of Redis or Valkey
+/// would cost the group a write in each interval.
+const EVERY_IF_IDLE: Duration = Duration::from_secs(300);
+/// The length of a `PING` in the replication stream.
+const PING_BYTES: u64 = 14;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Readings {
@@ -43,6 +48,30 @@ impl Readings {
     fn continues(&self, earlier: &Self) -> bool {
         let (ours, theirs) = (self.lineages.values(), earlier.lineages.values());
         self.processes == earlier.processes && ours.map(|it| &it.id).eq(theirs.map(|it| &it.id))
+    }
+
+    /// Whether these should replace `earlier` ones of this `age`.
+    fn are_due(&self, earlier: &Self, age: Duration) -> bool {
+        let interval = match self.is_idle_since(earlier, age) {
+            true => EVERY_IF_IDLE,
+            false => EVERY,
+        };
+        self != earlier && (age >= interval || !self.continues(earlier))
+    }
+
+    /// Whether each master counts the same keys and writes, and has advanced by whole pings: one a second at most.
+    fn is_idle_since(&self, earlier: &Self, age: Duration) -> bool {
+        let has_only_pinged = |(id, sequence): (&NodeId, &u64)| {
+            let bytes = earlier
+                .masters
+                .get(id)
+                .and_then(|it| sequence.checked_sub(*it));
+            self.lineages.contains_key(id)
+                && bytes.is_some_and(|it| {
+                    it.is_multiple_of(PING_BYTES) && it / PING_BYTES <= age.as_secs()
+                })
+        };
+        self.lineages == earlier.lineages && self.masters.iter().all(has_only_pinged)
     }
 }
 
@@ -127,8 +156,8 @@ impl StoredReadings {
                     .extend(reading.lineage.map(|it| (id(), it)));
             }
         }
-        let is_recent = self.at.is_some_and(|at| at.elapsed() < EVERY);
-        if readings == self.readings || is_recent && readings.continues(&self.readings) {
+        let age = self.at.map_or(Duration::MAX, |at| at.elapsed());
+        if !readings.are_due(&self.readings, age) {
             return;
         }
         // Stored only while the cluster exists: nobody would delete it afterwards.
@@ -143,5 +172,46 @@ impl StoredReadings {
         if store.commit(change).await.is_ok() {
             (self.readings, self.at) = (readings, Some(Instant::now()));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn readings(sequence: u64, unsaved: Option<u64>) -> Readings {
+        let id: NodeId = "a".repeat(40).parse().unwrap();
+        let lineage = unsaved.map(|unsaved| Lineage {
+            id: "history".into(),
+            parent: None,
+            keys: 1,
+            expiring: 0,
+            is_logged: false,
+            log_bytes: None,
+            unsaved,
+        });
+        Readings {
+            lineages: lineage.map(|it| (id.clone(), it)).into_iter().collect(),
+            masters: [(id, sequence)].into(),
+            ..Readings::default()
+        }
+    }
+
+    #[test]
+    fn writes_are_stored_sooner_than_pings() {
+        let is_due = |sequence, unsaved, age| {
+            readings(sequence, Some(unsaved)).are_due(&readings(100, Some(0)), age)
+        };
+        assert!(!is_due(128, 0, EVERY) && is_due(128, 0, EVERY_IF_IDLE));
+        assert!(!is_due(128, 1, EVERY / 2) && is_due(128, 1, EVERY));
+        assert!(
+            is_due(127, 0, EVERY) && is_due(1_500, 0, EVERY),
+            "written, then saved"
+        );
+        assert!(!is_due(100, 0, Duration::MAX));
+        assert!(
+            readings(114, None).are_due(&readings(100, None), EVERY),
+            "Kvrocks counts no pings"
+        );
     }
 }

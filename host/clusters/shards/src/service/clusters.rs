@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_consensus::documents::{Stored, until_settled};
+use portolan_consensus::documents::Stored;
 use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_engine::{
     ClusterMode, EngineKind, NodeAccess, NodeAddr, NodeId, NodeTls, Role, TlsSettings, Topology,
@@ -238,7 +238,9 @@ impl Shards {
 
     /// Deletes a cluster from the store. Its nodes and their data stay as they are.
     pub async fn delete_cluster(&self, namespace: &str, name: &str) -> Result<(), ShardsError> {
-        let deleted = until_settled(|| async {
+        // Without a quorum, requests fail here side by side instead of in turn.
+        self.find(namespace, name).await?;
+        let deleted = self.change_namespace(|| async {
             let (cluster_ref, stored) = self.find(namespace, name).await?;
             let mut holder = self.namespace(&cluster_ref.namespace).await?;
             holder.document.clusters.remove(&cluster_ref.cluster);
@@ -293,7 +295,7 @@ impl Shards {
         if cluster.needs_upgrade() {
             self.store.check_upgraded()?;
         }
-        until_settled(|| async {
+        self.change_namespace(|| async {
             let mut holder = self.namespace(&cluster_ref.namespace).await?;
             if !holder.document.clusters.insert(cluster_ref.cluster.clone()) {
                 return Err(exists(cluster_ref));

@@ -11,6 +11,9 @@ use crate::names::Name;
 use crate::shards::Shards;
 use crate::store::ShardsTxn;
 
+/// How often a change of a namespace's clusters may lose against one at another member.
+const MAX_RACES: usize = 1_000;
+
 impl Shards {
     /// Creates a namespace.
     ///
@@ -66,6 +69,25 @@ impl Shards {
             Ok(self.store.commit(txn).await.map(drop)?)
         })
         .await
+    }
+
+    /// Adds a cluster to a namespace or removes one. All such changes rewrite the same list, although they are
+    /// unrelated. So those of this member take turns, and one that loses against another member's tries again.
+    pub(super) async fn change_namespace<T, A>(
+        &self,
+        attempt: impl Fn() -> A,
+    ) -> Result<T, ShardsError>
+    where
+        A: Future<Output = Result<T, ShardsError>>,
+    {
+        let _turn = self.namespace_lock.lock().await;
+        for _ in 0..MAX_RACES {
+            match attempt().await {
+                Err(error) if error.is_lost_race() => {}
+                settled => return settled,
+            }
+        }
+        attempt().await
     }
 
     pub(super) async fn namespace(&self, name: &Name) -> Result<Stored<Namespace>, ShardsError> {

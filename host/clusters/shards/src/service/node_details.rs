@@ -4,11 +4,13 @@ use portolan_engine::{EngineKind, NodeError, NodeFigures};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::parse_cluster;
 use crate::error::ShardsError;
 use crate::events::Event;
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 use crate::shards::Shards;
+use crate::store::no_cluster;
 use crate::views::{NodeView, ShardView};
 
 /// A node with its shard, its figures and its events.
@@ -80,12 +82,10 @@ impl Shards {
     }
 
     /// The desired topology of a cluster, as this member has it.
-    pub async fn topology(&self, cluster_ref: &ClusterRef) -> Result<Option<Cluster>, ShardsError> {
-        Ok(self
-            .store
-            .here(cluster_ref)
-            .await?
-            .map(|stored| stored.document))
+    pub async fn topology(&self, namespace: &str, name: &str) -> Result<Cluster, ShardsError> {
+        let cluster_ref = parse_cluster(namespace, name, "cluster")?;
+        let stored = self.store.here(&cluster_ref).await?;
+        Ok(stored.ok_or_else(|| no_cluster(&cluster_ref))?.document)
     }
 
     /// The desired topologies of all clusters, as this member has them. It asks no node.

@@ -1,9 +1,13 @@
 //! The status of all clusters as this member sees it. It does not wait for other members.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use portolan_consensus::Consistency;
 use portolan_consensus::documents::Stored;
 use portolan_types::now_ms;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use crate::error::ShardsError;
 use crate::keys;
@@ -12,6 +16,11 @@ use crate::model::Cluster;
 use crate::names::ClusterRef;
 use crate::shards::Shards;
 use crate::views::ClusterView;
+
+/// How many clusters are asked at a time. The replies of thousands of nodes at once would take much memory.
+const AT_ONCE: usize = 64;
+/// After this long, all others are asked too: nodes that hang must not hold up the status one after another.
+const LONGEST_QUEUE_TIME: Duration = Duration::from_millis(700);
 
 /// A cluster with the current state of its nodes, and its migrations.
 #[derive(Debug, Clone)]
@@ -28,9 +37,11 @@ impl Shards {
     /// All clusters that this member has stored, with the current state of their nodes as it sees them.
     pub async fn status(&self) -> Result<Vec<ClusterStatus>, ShardsError> {
         let cluster_refs = self.store.cluster_refs().await?;
-        let statuses = cluster_refs
-            .iter()
-            .map(|cluster_ref| self.cluster_status(cluster_ref));
+        let turns = &Semaphore::new(AT_ONCE);
+        let statuses = cluster_refs.iter().map(|cluster_ref| async move {
+            let _turn = timeout(LONGEST_QUEUE_TIME, turns.acquire()).await;
+            Box::pin(self.cluster_status(cluster_ref)).await
+        });
         let statuses = join_all(statuses).await.into_iter();
         statuses.filter_map(Result::transpose).collect()
     }

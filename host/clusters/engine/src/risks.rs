@@ -1,0 +1,139 @@
+//! Finds the settings of a node that invite the loss of data.
+//!
+//! Each status asks all nodes, so this takes one request. Nothing is cached: a warning ends with its cause.
+
+use std::collections::HashMap;
+
+use redis::{Pipeline, Value, from_redis_value};
+
+use crate::info::field;
+use crate::kind::{ClusterMode, EngineKind};
+use crate::link::NodeConnections;
+use crate::node::{NodeAccess, NodeError};
+
+const SAVE: &str = "save";
+const READ_ONLY: &str = "slave-read-only";
+const RSID_PSYNC: &str = "use-rsid-psync";
+const DISABLE_WAL: &str = "rocksdb.write_options.disable_wal";
+const TLS_REPLICATION: &str = "tls-replication";
+const TLS_PROTOCOLS: &str = "tls-protocols";
+
+/// One sentence for each risky setting.
+pub(crate) async fn find(
+    kind: EngineKind,
+    mode: ClusterMode,
+    links: &NodeConnections,
+    node: &NodeAccess,
+) -> Result<Vec<String>, NodeError> {
+    let (mut sections, mut names) = match kind {
+        EngineKind::Kvrocks => (
+            vec![],
+            vec![RSID_PSYNC, DISABLE_WAL, TLS_REPLICATION, TLS_PROTOCOLS],
+        ),
+        EngineKind::Redis => (vec!["persistence"], vec![SAVE]),
+    };
+    if !mode.is_sharded() {
+        sections.push("server");
+        names.push(READ_ONLY);
+    }
+    let settings = NodeSettings::read(links, node, &sections, &names).await?;
+    let mut risks = match kind {
+        EngineKind::Kvrocks => settings.kvrocks_risks(),
+        EngineKind::Redis => Vec::from_iter(settings.redis_risk()),
+    };
+    if !mode.is_sharded() {
+        risks.extend(settings.replica_set_risks());
+    }
+    Ok(risks)
+}
+
+/// Some sections of a node's `INFO` and some of its settings, without those that it refuses to show.
+struct NodeSettings {
+    info: String,
+    config: HashMap<String, String>,
+}
+
+impl NodeSettings {
+    async fn read(
+        links: &NodeConnections,
+        node: &NodeAccess,
+        sections: &[&str],
+        names: &[&str],
+    ) -> Result<Self, NodeError> {
+        let mut commands = Pipeline::new();
+        // Kvrocks and Redis 6 take only one name in each command.
+        for section in sections {
+            commands.cmd("INFO").arg(section);
+        }
+        for name in names {
+            commands.cmd("CONFIG").arg("GET").arg(name);
+        }
+        let answers: Vec<Value> = links.ask_all(node, commands.ignore_errors()).await?;
+        let mut answers = answers.into_iter();
+        let info = answers.by_ref().take(sections.len());
+        Ok(Self {
+            info: info.flat_map(from_redis_value::<String>).collect(),
+            config: answers
+                .flat_map(from_redis_value::<HashMap<String, String>>)
+                .flatten()
+                .collect(),
+        })
+    }
+
+    fn is(&self, name: &str, value: &str) -> bool {
+        self.config
+            .get(name)
+            .is_some_and(|it| it.eq_ignore_ascii_case(value))
+    }
+
+    fn redis_risk(&self) -> Option<String> {
+        let returns = match self.is(SAVE, "") {
+            true => "empty",
+            false => "with its last snapshot",
+        };
+        (field(&self.info, "aof_enabled")? != "1").then(|| {
+            format!(
+                "`appendonly` is off, so a master that crashes returns {returns}, and its replicas copy that \
+                 unless Portolan is quicker: switch it on"
+            )
+        })
+    }
+
+    fn kvrocks_risks(&self) -> Vec<String> {
+        applicable(&[
+            (
+                !self.is(RSID_PSYNC, "yes"),
+                "`use-rsid-psync` is off, so a replica follows a master that has lost its last writes and keeps \
+                 other contents: switch it on",
+            ),
+            (
+                self.is(DISABLE_WAL, "yes"),
+                "`rocksdb.write_options.disable_wal` is on, so a crash loses writes and replicas get none: switch \
+                 it off",
+            ),
+            (
+                self.is(TLS_REPLICATION, "yes") && !self.is(TLS_PROTOCOLS, "TLSv1.2"),
+                "`tls-replication` is on and not limited to TLS 1.2, so a replica can hang: set `tls-protocols TLSv1.2`",
+            ),
+        ])
+    }
+
+    fn replica_set_risks(&self) -> Vec<String> {
+        applicable(&[
+            (
+                field(&self.info, "config_file") == Some(""),
+                "there is no configuration file, so a server that restarts forgets its role, and may take writes \
+                 until Portolan has noticed: start it with a file that it can rewrite",
+            ),
+            (
+                self.is(READ_ONLY, "no"),
+                "`slave-read-only` is off, so a former master takes writes that nobody else gets: switch it on",
+            ),
+        ])
+    }
+}
+
+fn applicable(risks: &[(bool, &str)]) -> Vec<String> {
+    let risks = risks.iter().filter(|(applies, _)| *applies);
+    risks.map(|(_, text)| (*text).to_owned()).collect()
+}
