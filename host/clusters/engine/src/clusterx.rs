@@ -64,6 +64,18 @@ pub(crate) trait Clusterx: Engine {
         force: bool,
     ) -> Result<Pushed, NodeError> {
         let before = self.probe(node).await?;
+        self.push_probed(node, id, topology, force, before).await
+    }
+
+    /// [`Clusterx::push_topology`] for a node that was just probed.
+    async fn push_probed(
+        &self,
+        node: &NodeAccess,
+        id: &NodeId,
+        topology: &Topology,
+        force: bool,
+        before: Probe,
+    ) -> Result<Pushed, NodeError> {
         let history = topology.histories.iter().find(|history| history.id == *id);
         let limit = history.and_then(|history| history.limit(&before));
         let limit = match history.zip(limit) {

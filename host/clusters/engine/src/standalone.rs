@@ -124,10 +124,10 @@ impl Engine for Standalone {
     async fn inspect(&self, node: &NodeAccess) -> Result<Inspection, NodeError> {
         let info: String = self.links().ask(node, &command(&["INFO"])).await?;
         probe::check_server(self.kind(), &info).map_err(NodeError::WrongServer)?;
-        let probe = self.probe(node).await?;
+        let is_replica = probe::master(&info).is_some_and(|it| it != probe::FENCED);
         Ok(Inspection {
-            id: probe.id,
-            in_cluster: probe.role == Role::Slave || number(&info, "connected_slaves") > Some(0),
+            id: None,
+            in_cluster: is_replica || number(&info, "connected_slaves") > Some(0),
             is_empty: match self {
                 Self::Kvrocks(kvrocks) => kvrocks.is_empty(node).await?,
                 Self::Redis(_) => keyspace(&info, ":keys=") == 0,
@@ -226,7 +226,7 @@ impl Engine for Standalone {
         mark::check_identity(id, &before)?;
         if self.kind() == EngineKind::Kvrocks {
             let topology = self.with_history(node, id, &before, topology).await;
-            return self.push_topology(node, id, &topology, force).await;
+            return self.push_probed(node, id, &topology, force, before).await;
         }
         let history = topology
             .histories

@@ -59,10 +59,7 @@ pub(super) async fn read(
     })?;
     let mut probe = info::probe(&info, &mark.id(), mark.state())?;
     probe.is_fenced = mark.is_paused;
-    match field(&info, "master_host")
-        .zip(field(&info, "master_port"))
-        .map(<[_; 2]>::from)
-    {
+    match master(&info) {
         Some(HELD) => probe.is_held = true,
         Some(FENCED) => (probe.role, probe.is_fenced) = (Role::Master, true),
         master => probe.follows = master.and_then(|it| NodeAddr::listed(&it.join(":"))),
@@ -97,6 +94,11 @@ impl Standalone {
             .as_deref()
             == Some("no"))
     }
+}
+
+/// The host and port that a replica follows.
+pub(super) fn master(info: &str) -> Option<[&str; 2]> {
+    Some([field(info, "master_host")?, field(info, "master_port")?])
 }
 
 /// The error says what the server is instead, as the end of a sentence.

@@ -1,6 +1,6 @@
 //! Carries out what a round has decided for single nodes.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use portolan_engine::{ClusterState, NodeError, NodeId, Pushed, Topology, TopologyNode};
@@ -15,6 +15,10 @@ use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 use crate::nodes::{DesiredTopology, Nodes};
 
+/// So many interrupted pushes in a row are a conflict. Fewer are normal: a node closes its connections when it is
+/// restarted, and when a request changes its role at the same time.
+const MAX_INTERRUPTIONS: u32 = 3;
+
 /// The result of a repair.
 #[derive(Debug)]
 enum RepairResult {
@@ -25,6 +29,8 @@ enum RepairResult {
     /// Its resynchronisation has begun, with this mark, or the text says why not.
     Resync(Result<u64, String>),
     Conflict(String),
+    /// The connection broke during a push. The text is for a conflict, if that goes on.
+    Interrupted(String),
     /// There is nothing to record; the next round sees whether more is needed.
     Nothing,
 }
@@ -38,6 +44,8 @@ pub(super) struct RepairTasks {
     pushed: (u64, Vec<String>),
     /// The last version that has its event.
     reported: u64,
+    /// How often in a row the push of a version to a node was interrupted.
+    interruptions: HashMap<(NodeId, u64), u32>,
 }
 
 impl RepairTasks {
@@ -52,18 +60,25 @@ impl RepairTasks {
             tasks: JoinSet::new(),
             pushed: (0, vec![]),
             reported: 0,
+            interruptions: HashMap::new(),
         }
     }
 
     /// Records the results of finished repairs. Returns the nodes that have other content at the `current` version.
     pub(super) fn collect(&mut self, current: u64, health: &mut ProbeHistory) -> Vec<String> {
         let mut differing = vec![];
+        self.interruptions
+            .retain(|(_, version), _| *version == current);
         while let Some(done) = self.tasks.try_join_next() {
             // A task that panicked returns no id, so its node stays busy until the next leader.
             let Ok((id, version, outcome)) = done else {
                 continue;
             };
             self.busy.remove(&id);
+            let earlier = self
+                .interruptions
+                .remove(&(id.clone(), version))
+                .unwrap_or(0);
             match outcome {
                 RepairResult::UpToDate(was) => {
                     health.record_push(&id, version);
@@ -79,7 +94,12 @@ impl RepairTasks {
                 // A result for an old version no longer matters.
                 _ if version != current => {}
                 RepairResult::Differs(was) => differing.push(was),
-                RepairResult::Conflict(text) => health.report_once(EventKind::Conflict, text),
+                RepairResult::Interrupted(_) if earlier + 1 < MAX_INTERRUPTIONS => {
+                    self.interruptions.insert((id, version), earlier + 1);
+                }
+                RepairResult::Conflict(text) | RepairResult::Interrupted(text) => {
+                    health.report_once(EventKind::Conflict, text)
+                }
                 RepairResult::Nothing => {}
             }
         }
@@ -168,7 +188,7 @@ impl Repairer {
     }
 
     async fn push(&self, desired: &DesiredTopology, node: &Node, was: &str) -> RepairResult {
-        let reason = match self
+        let (is_interrupted, reason) = match self
             .nodes
             .push(&self.cluster_ref, desired, node, false)
             .await
@@ -177,13 +197,20 @@ impl Repairer {
             Ok(_) => return RepairResult::UpToDate(Some(format!("{} ({was})", node.addr))),
             // It waits for a migration, which says why.
             Err(ShardsError::Unavailable(_)) => return RepairResult::Nothing,
-            Err(ShardsError::Node { error, .. }) => error.to_string(),
-            Err(error) => error.to_string(),
+            Err(ShardsError::Node { error, .. }) => (
+                matches!(error, NodeError::Unreachable(_) | NodeError::Loading),
+                error.to_string(),
+            ),
+            Err(error) => (false, error.to_string()),
         };
-        RepairResult::Conflict(format!(
+        let text = format!(
             "{} is {was} and does not take version {}: {reason}",
             node.addr, desired.cluster.version
-        ))
+        );
+        match is_interrupted {
+            true => RepairResult::Interrupted(text),
+            false => RepairResult::Conflict(text),
+        }
     }
 
     async fn compare(&self, desired: &DesiredTopology, node: &Node, was: &str) -> RepairResult {

@@ -295,7 +295,7 @@ impl Shards {
         if cluster.needs_upgrade() {
             self.store.check_upgraded()?;
         }
-        self.change_namespace(|| async {
+        let prepare = || async {
             let mut holder = self.namespace(&cluster_ref.namespace).await?;
             if !holder.document.clusters.insert(cluster_ref.cluster.clone()) {
                 return Err(exists(cluster_ref));
@@ -307,9 +307,16 @@ impl Shards {
             for (key, addr) in keys::owned_keys(cluster) {
                 txn = self.claim(txn, cluster_ref, &key, addr).await?;
             }
-            Ok(self.store.commit(txn).await.map(drop)?)
-        })
-        .await
+            Ok(txn)
+        };
+        if !cluster.mode.is_sharded() {
+            // A dry run, so that a request that is refused changes no server.
+            prepare().await.map(drop)?;
+            let nodes = cluster.nodes().map(|(_, node)| node).collect();
+            self.remove_stale_tags(cluster, nodes).await?;
+        }
+        let commit = || async { Ok(self.store.commit(prepare().await?).await?) };
+        self.change_namespace(commit).await.map(drop)
     }
 }
 

@@ -26,8 +26,8 @@ pub struct ImportRequest {
 }
 
 impl Shards {
-    /// Imports a cluster or a replica set as the first of the given nodes that answers knows it. No node changes its
-    /// role. Returns which nodes can be reached at the addresses that they announce. An error stores nothing.
+    /// Imports a cluster as the first of the given nodes that is in one knows it, or else their replica set. No node
+    /// changes its role. Returns which nodes can be reached at the addresses that they announce. An error stores nothing.
     pub async fn import_cluster(
         &self,
         namespace: &str,
@@ -38,37 +38,40 @@ impl Shards {
         self.namespace(&cluster_ref.namespace).await?;
         let sealed_tls = self.nodes.secrets.seal_tls(request.tls.as_ref())?;
         let (from, tls) = (&request.nodes, self.nodes.secrets.tls(sealed_tls.as_ref())?);
-        let seeds = from.nodes.iter().enumerate().map(|(index, seed)| {
-            seed.parse()
-                .map_err(ShardsError::invalid_name(&format!("nodes[{index}]")))
-        });
-        let mut seeds = seeds.collect::<Result<Vec<NodeAddr>, _>>()?;
+        let mut seeds = from.nodes.clone();
         let mut sentinel_name = None;
         if let Some(sentinel) = &request.sentinel {
             let theirs = sentinel.master_name.as_deref().unwrap_or(name);
             parse_name(theirs, "sentinel.master_name")?;
             self.check_sentinel_name(&cluster_ref, theirs).await?;
-            seeds.extend(sentinel.nodes(theirs, tls.as_ref()).await?);
+            let watched = sentinel.nodes(theirs, tls.as_ref()).await?;
+            seeds.extend(watched.iter().map(NodeAddr::to_string));
             sentinel_name = (theirs != name).then(|| theirs.to_owned());
         }
-        let (mut cluster, left_out) = match self.known_by_any(&seeds, from, tls.as_ref()).await? {
-            (seed, kind, Some(topology)) => (self.described(seed, kind, &topology, from)?, vec![]),
-            (_, kind, None) => self.discover(kind, seeds, from, tls.as_ref()).await?,
-        };
+        let (mut cluster, left_out) = self.known_by_any(&seeds, from, tls.as_ref()).await?;
         (cluster.sealed_tls, cluster.settings.sentinel_name) = (sealed_tls, sentinel_name);
         let nodes = cluster.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         from.place(nodes.map(|node| (&node.addr, &mut node.placement)))?;
-        let seen = self.nodes.probe_all(&cluster).await;
-        let mut push = reached(&cluster, &seen)?;
-        self.nothing_open(&cluster).await?;
-        self.store_new(&cluster_ref, &cluster).await?;
-        if !cluster.mode.is_sharded() {
-            // The nodes get their tags.
-            push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
-        }
+        let (mut push, sentinels) = match cluster.mode {
+            ClusterMode::Sharded => {
+                let push = reached(&cluster, &self.nodes.probe_all(&cluster).await)?;
+                self.nothing_open(&cluster).await?;
+                self.store_new(&cluster_ref, &cluster).await?;
+                (push, None)
+            }
+            ClusterMode::ReplicaSet => {
+                self.store_new(&cluster_ref, &cluster).await?;
+                // The nodes get their tags.
+                let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
+                (
+                    push,
+                    sentinels_warning(&self.nodes.probe_all(&cluster).await),
+                )
+            }
+        };
         let nodes = cluster.nodes().map(|(_, node)| node).collect();
         push.warnings = self.nodes.warnings(&cluster, nodes).await;
-        push.warnings.extend(sentinels_warning(&seen));
+        push.warnings.extend(sentinels);
         push.warnings.extend(left_out);
         Ok(push)
     }
@@ -98,27 +101,35 @@ impl Shards {
         Ok(cluster)
     }
 
-    /// The topology of the first node that answers and belongs to a cluster; none if that is not in cluster mode.
-    async fn known_by_any<'a>(
+    /// The cluster of the first seed that belongs to one; later seeds are ignored, even malformed ones. Otherwise the
+    /// replica set of all seeds, with a warning for each node that is left out.
+    async fn known_by_any(
         &self,
-        seeds: &'a [NodeAddr],
+        seeds: &[String],
         from: &NewNodes,
         tls: Option<&NodeTls>,
-    ) -> Result<(&'a NodeAddr, EngineKind, Option<Topology>), ShardsError> {
-        let mut first_error = None;
+    ) -> Result<(Cluster, Vec<String>), ShardsError> {
+        let (mut addrs, mut standalone, mut first_error) = (vec![], None, None);
         for (index, seed) in seeds.iter().enumerate() {
-            match self
-                .known_by(&from.access(seed, tls), &format!("nodes[{index}]"))
-                .await
-            {
-                Ok((kind, topology)) => return Ok((seed, kind, topology)),
+            let at = format!("nodes[{index}]");
+            let seed: NodeAddr = seed.parse().map_err(ShardsError::invalid_name(&at))?;
+            match self.known_by(&from.access(&seed, tls), &at).await {
+                Ok((kind, Some(topology))) => {
+                    return Ok((self.described(&seed, kind, &topology, from)?, vec![]));
+                }
+                Ok((kind, None)) => standalone = standalone.or(Some(kind)),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
+            addrs.push(seed);
+        }
+        if let Some(kind) = standalone {
+            return self.discover(kind, addrs, from, tls).await;
         }
         let nobody = || ShardsError::invalid("nodes", "name a node of the cluster");
         Err(first_error.unwrap_or_else(nobody))
     }
 
+    /// The kind of a seed, and its topology if it is in cluster mode.
     async fn known_by(
         &self,
         access: &NodeAccess,

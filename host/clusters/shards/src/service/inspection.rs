@@ -172,7 +172,7 @@ impl Shards {
                 _ if !is_empty => return Err(holds_keys()),
                 _ => {}
             }
-            let id = Some(self.new_tag(kind, &access, &probe).await?);
+            let id = Some(self.new_id(addr, &probe).await?);
             return Ok((
                 kind,
                 ExistingNode {

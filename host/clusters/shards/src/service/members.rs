@@ -303,6 +303,10 @@ impl Shards {
             for key in had.keys().filter(|key| !has.contains_key(*key)) {
                 txn = txn.delete(Space::Shards, key.as_str());
             }
+            if !after.mode.is_sharded() {
+                self.remove_stale_tags(&after, gone(&after, &before))
+                    .await?;
+            }
             self.store
                 .commit_with(&cluster_ref, txn, &membership_events(&before, &after))
                 .await?;

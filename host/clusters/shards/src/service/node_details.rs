@@ -46,10 +46,9 @@ impl Shards {
         id: &str,
     ) -> Result<NodeDetails, ShardsError> {
         let (mut view, mut cluster) = self.viewed(namespace, name, false).await?;
-        let mut places = cluster.shards.iter().enumerate();
-        let is_meant = |node: &Node| node.id.as_str() == id || node.addr.as_str() == id;
-        let place = places.find_map(|(at, it)| Some((at, it.nodes.iter().position(is_meant)?)));
-        let (shard_index, at) = place.ok_or_else(|| ShardsError::NotFound(format!("node {id}")))?;
+        let (shard_index, node) = cluster.find_node(id)?;
+        let siblings = cluster.shards[shard_index].nodes.iter();
+        let at = siblings.take_while(|it| it.id != node.id).count();
         let mut shard = view.shards.swap_remove(shard_index);
         cluster.shards = vec![cluster.shards.swap_remove(shard_index)];
         let node = &cluster.shards[0].nodes[at];

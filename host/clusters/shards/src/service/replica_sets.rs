@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use futures_util::future::try_join_all;
 use portolan_consensus::Consistency;
 use portolan_engine::{
-    ClusterMode, ClusterState, EngineKind, NodeAccess, NodeAddr, NodeError, NodeId, NodeTls, Probe,
-    Role, SlotSet, tagged_anew, watched_by_sentinel,
+    ClusterMode, ClusterState, EngineKind, NodeAddr, NodeError, NodeId, NodeTls, Probe, Role,
+    SlotSet, tagged_anew, watched_by_sentinel,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -117,7 +118,7 @@ impl Shards {
         };
         for (addr, probe) in found {
             self.check_free(&keys::address(&addr), &addr).await?;
-            let id = self.new_tag(kind, &from.access(&addr, tls), &probe).await?;
+            let id = self.new_id(&addr, &probe).await?;
             if probe.role == Role::Master {
                 shard.forks.add(1, probe.sequence);
             }
@@ -134,33 +135,60 @@ impl Shards {
         ))
     }
 
-    /// The id for a server that joins a replica set. A tag that it has kept from a deleted one is removed.
-    pub(super) async fn new_tag(
+    /// The id for a server that joins a replica set.
+    pub(super) async fn new_id(
         &self,
-        kind: EngineKind,
-        access: &NodeAccess,
+        addr: &NodeAddr,
         probe: &Probe,
     ) -> Result<NodeId, ShardsError> {
-        let id = probe.id.clone().unwrap_or_else(NodeId::random);
-        if probe.cluster_state != ClusterState::Outside {
-            if let Some(owner) = self
-                .store
-                .load::<ClusterRef>(&keys::node(&id), Consistency::Linearizable)
-                .await?
-            {
-                return Err(ShardsError::Exists(format!(
-                    "{} has the tag of a node of {}; if its configuration file is a copy, remove `proc-title-template` \
-                     (Kvrocks: `migrate-pipeline-size`) from it and restart it",
-                    access.addr, owner.document
-                )));
-            }
-            let engine = self.nodes.engines.of(kind, ClusterMode::ReplicaSet);
-            engine
-                .reset(access)
-                .await
-                .map_err(ShardsError::node(&access.addr))?;
+        self.has_stale_tag(addr, probe).await?;
+        Ok(tagged_anew(
+            &probe.id.clone().unwrap_or_else(NodeId::random),
+        ))
+    }
+
+    /// Whether a server has kept its tag from a deleted replica set; an error if the tag is that of a node.
+    async fn has_stale_tag(&self, addr: &NodeAddr, probe: &Probe) -> Result<bool, ShardsError> {
+        let (Some(id), ClusterState::At(_)) = (&probe.id, probe.cluster_state) else {
+            return Ok(false);
+        };
+        let key = keys::node(id);
+        match self
+            .store
+            .load::<ClusterRef>(&key, Consistency::Linearizable)
+            .await?
+        {
+            Some(owner) => Err(ShardsError::Exists(format!(
+                "{} has the tag of a node of {}; if its configuration file is a copy, remove `proc-title-template` \
+                 (Kvrocks: `migrate-pipeline-size`) from it and restart it",
+                addr, owner.document
+            ))),
+            None => Ok(true),
         }
-        Ok(tagged_anew(&id))
+    }
+
+    /// Removes the stale tags of servers that join a replica set, which would make them strangers. That also lifts
+    /// their fences, so it is the last step before a valid request is stored.
+    pub(super) async fn remove_stale_tags(
+        &self,
+        cluster: &Cluster,
+        joining: Vec<&Node>,
+    ) -> Result<(), ShardsError> {
+        let engine = self.nodes.engine(cluster);
+        let tagged = joining.into_iter().map(|node| async move {
+            let access = self.nodes.secrets.access(cluster, node)?;
+            let probe = engine
+                .probe(&access)
+                .await
+                .map_err(ShardsError::node(&node.addr))?;
+            let is_stale = self.has_stale_tag(&node.addr, &probe).await?;
+            Ok::<_, ShardsError>(is_stale.then_some(access))
+        });
+        for access in try_join_all(tagged).await?.into_iter().flatten() {
+            let reset = engine.reset(&access).await;
+            reset.map_err(ShardsError::node(&access.addr))?;
+        }
+        Ok(())
     }
 
     /// An error if clients know another replica set by this name at the Sentinel port.

@@ -1,7 +1,7 @@
 //! Sets and replaces how a cluster's nodes are reached over TLS.
 
 use futures_util::future::join_all;
-use portolan_engine::TlsSettings;
+use portolan_engine::{NodeError, NodeTls, TlsSettings};
 
 use crate::error::ShardsError;
 use crate::model::{Cluster, Node};
@@ -22,6 +22,10 @@ impl Shards {
         force: bool,
     ) -> Result<(), ShardsError> {
         let cluster = self.find(namespace, name).await?.1.document;
+        if let Some(Err(error)) = settings.as_ref().map(NodeTls::new) {
+            // Here the settings are the whole request, and not its field `tls`.
+            return Err(ShardsError::invalid(error.field, error.reason));
+        }
         let sealed_tls = self.nodes.secrets.seal_tls(settings.as_ref())?;
         if !force {
             let tried = Cluster {
@@ -33,9 +37,7 @@ impl Shards {
             let is_proven = after.iter().any(Result::is_ok);
             for (((_, node), before), after) in cluster.nodes().zip(before).zip(after) {
                 if let Err(error) = after
-                    && (before.is_ok()
-                        || !is_proven
-                        || matches!(error, portolan_engine::NodeError::Tls(_)))
+                    && (before.is_ok() || !is_proven || matches!(error, NodeError::Tls(_)))
                 {
                     return Err(ShardsError::Conflict(format!(
                         "with these settings, {} {error}; nothing was changed: correct them, or store them with `force`",
