@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use portolan_lines::{ClusterTarget, NodeRole};
 use portolan_shards::{CLUSTER_PREFIX, Node, Shards};
-use portolan_steering::{Clusters, NodesUnknown};
+use portolan_steering::{Clusters, NodesUnknown, PlacedNode};
 
 /// The clusters that this daemon manages, as steering sees them.
 pub(crate) struct ClusterNodes(pub(crate) Arc<Shards>);
@@ -30,6 +30,27 @@ impl Clusters for ClusterNodes {
             NodeRole::Replica => shard.readers(),
         });
         nodes.map(address).collect()
+    }
+
+    async fn placement(&self, target: &ClusterTarget) -> Vec<PlacedNode> {
+        let topology = self.0.topology(&target.namespace, &target.cluster).await;
+        let all = topology.iter().flat_map(|it| &it.shards).enumerate();
+        let shards = all.filter(|(index, _)| target.shard.is_none_or(|only| only == *index));
+        let nodes = shards.flat_map(|(index, shard)| {
+            shard.nodes.iter().map(move |node| PlacedNode {
+                shard: index,
+                addr: node.addr.to_string(),
+                site: node.placement.site.clone(),
+                is_master: shard.master().is_some_and(|it| it.id == node.id),
+                is_readable: Node {
+                    is_drained: false,
+                    ..node.clone()
+                }
+                .serves_reads(),
+                is_drained: node.is_drained,
+            })
+        });
+        nodes.collect()
     }
 
     fn depends_on(&self, target: &ClusterTarget, key: &str) -> bool {

@@ -12,6 +12,9 @@
 //! With `fastest`, another healthy site gets the line if the line's observers reach it faster. With a `policy`, those
 //! healthy sites get it that the policy has proposed.
 //!
+//! Before all that come the site of the masters that the service follows, and then the site that takes over from an
+//! evacuated one. An evacuated site counts as draining.
+//!
 //! Three rules keep lines where they are:
 //!
 //! * An owner that has only just come back keeps its lines without waiting.
@@ -68,6 +71,7 @@ pub fn assign_with(
                 sites,
                 view,
                 before,
+                restored: None,
                 advice,
                 families: &families,
                 line: &line,
@@ -98,6 +102,7 @@ pub fn offers(
                 sites,
                 view,
                 before,
+                restored: None,
                 advice: &Advice::Pending,
                 families: &families,
                 line: &line,

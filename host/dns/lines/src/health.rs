@@ -2,10 +2,12 @@
 
 use std::net::IpAddr;
 
-use portolan_dns::{Family, LineCode};
+use portolan_dns::{Family, LineCode, SiteCode};
 
+use crate::evacuation::EvacuatedSite;
+use crate::follow::{FollowedCluster, MasterSites};
 use crate::service::Service;
-use crate::site::Site;
+use crate::site::{Intent, Site};
 
 /// The health of a site for a service in one family, or of one address. From best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,5 +66,21 @@ pub trait HealthView {
     /// How long the checks of a site take for the observers of a line, smoothed. None if they do not measure it.
     fn latency_ms(&self, _: &LineCode, _: &Service, _: &Site) -> Option<u32> {
         None
+    }
+    /// Where the masters of a cluster are. None if that is not known.
+    fn masters(&self, _: &FollowedCluster) -> Option<&MasterSites> {
+        None
+    }
+    /// The site that is evacuated now.
+    fn evacuated(&self) -> Option<&EvacuatedSite> {
+        None
+    }
+    /// Whether it is this one.
+    fn is_evacuated(&self, code: &SiteCode) -> bool {
+        self.evacuated().is_some_and(|it| it.site == *code)
+    }
+    /// The intent that counts for a site: the operator's, unless the site is evacuated.
+    fn intent(&self, site: &Site) -> Intent {
+        self.evacuated().map_or(site.intent, |it| it.intent(site))
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! * `site`, `service`: what operators configure, as stored.
 //! * `fail_back`, `fastest`: when lines return to a site, and when they follow latency.
+//! * `evacuation`, `follow`: a site that is out of service, and services that go with the masters of a cluster.
 //! * `policy`, `figures`: the plugin that proposes the owners of a service's lines, and the load figures that it gets.
 //! * [`uplinks`]: the rules for several sites of one member, and for addresses that routers push.
 //! * [`targets`]: what is health-checked for them.
@@ -18,10 +19,12 @@
 mod assign;
 mod cnames;
 mod compose;
+mod evacuation;
 mod fail_back;
 mod fastest;
 mod figures;
 mod fit;
+mod follow;
 mod health;
 mod host;
 mod left_out;
@@ -44,10 +47,12 @@ pub use assign::{
 };
 pub use cnames::{CnameTarget, use_cnames};
 pub use compose::{Composed, Served, compose, record_key};
+pub use evacuation::{EvacuatedSite, FormerOwner};
 pub use fail_back::FailBack;
 pub use fastest::Fastest;
 pub use figures::{Amount, Figure, FigureReport, Figures};
 pub use fit::{ZoneContext, fit};
+pub use follow::{FollowedCluster, MasterSites};
 pub use health::{Health, HealthView};
 pub use host::{SiteHost, host_conflict};
 pub use line_history::{LineHistory, LineOutage, Reachability};

@@ -7,6 +7,7 @@ use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_types::Document;
 use serde::{Deserialize, Serialize};
 
+use crate::evacuation::FormerOwner;
 use crate::policy::Steered;
 
 /// The owner of a line: the sites that serve it.
@@ -38,6 +39,9 @@ pub struct Owner {
     /// Set if the service's policy has chosen or confirmed these sites.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steered: Option<Steered>,
+    /// Set while the line is away from an evacuated site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before_evacuation: Option<Box<FormerOwner>>,
 }
 
 impl Owner {
@@ -75,6 +79,15 @@ impl Owners {
         self.lines.get(line)?.get(&family).map(Box::as_ref)
     }
 
+    /// All owners, by line and family.
+    pub fn each(&self) -> impl Iterator<Item = (&LineCode, Family, &Owner)> {
+        self.lines.iter().flat_map(|(line, families)| {
+            families
+                .iter()
+                .map(move |(family, owner)| (line, *family, &**owner))
+        })
+    }
+
     /// Lets the records hold all addresses of their sites.
     pub fn leave_nothing_out(&mut self) {
         for owner in self.lines.values_mut().flat_map(BTreeMap::values_mut) {
@@ -92,6 +105,9 @@ impl Owners {
             for owner in families.values_mut() {
                 for code in std::mem::take(&mut owner.waits_for) {
                     owner.held.remove(&code);
+                    if let Some(former) = &mut owner.before_evacuation {
+                        former.held.remove(&code);
+                    }
                     released.entry(line.clone()).or_default().insert(code);
                 }
             }

@@ -28,6 +28,11 @@ pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<I
         let why = "survivor mode has members call the provider without the group";
         return Some(InvalidField::new("survivor", why));
     }
+    // Its check and its sites decide where masters go, so no part of it is about its zone alone.
+    if service.follow.is_some() && before != Some(&service) {
+        let why = "the masters of a cluster move when a service that follows them fails";
+        return Some(InvalidField::new("follow", why));
+    }
     let mut sites = around.sites.iter();
     let why = sites.find_map(|site| new_probe(check_of(service, site)?, site, around))?;
     Some(InvalidField::new("check", why))

@@ -18,6 +18,7 @@ pub(crate) use self::order::Rank;
 pub use self::order::{SiteOverride, Tier};
 use crate::fail_back::FailBack;
 use crate::fastest::Fastest;
+use crate::follow::FollowedCluster;
 use crate::policy::ServicePolicy;
 
 /// Short, because lines move. Seconds.
@@ -73,6 +74,9 @@ pub struct Service {
     /// If set, a plugin proposes which of the healthy sites serve each line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<ServicePolicy>,
+    /// If set, it is served at the site that has the most masters of this cluster, as long as that site is healthy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follow: Option<FollowedCluster>,
     /// What happens to its lines if the provider has none.
     #[serde(default)]
     pub without_lines: WithoutLines,

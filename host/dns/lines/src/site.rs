@@ -1,6 +1,6 @@
 //! A site: a place with public addresses that serves lines.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 
@@ -18,6 +18,8 @@ use crate::host::SiteHost;
 pub const STANDARD_PRIORITY: u32 = 100;
 /// More addresses would not fit into one DNS answer.
 const MAX_ADDRESSES: usize = 16;
+/// Far more than a group has at one site.
+const MAX_OTHER_MEMBERS: usize = 64;
 
 /// A site, as operators configure it and as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -32,6 +34,9 @@ pub struct Site {
     /// its member is alive, unless its uplink is down. A member with several uplinks has a site for each.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberId>,
+    /// The other members at this site. They only count for forecasts and evacuations.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub other_members: BTreeSet<MemberId>,
     /// The lines that it serves.
     #[serde(default)]
     pub lines: Vec<SiteLine>,
@@ -260,6 +265,11 @@ impl Site {
         if !(1..=MAX_ADDRESSES).contains(&self.needs_healthy()) {
             let sentence = format!("is {}; write 1 to {MAX_ADDRESSES}", self.needs_healthy());
             return Err(InvalidField::new("min_healthy", sentence));
+        }
+        if self.other_members.len() > MAX_OTHER_MEMBERS {
+            let count = self.other_members.len();
+            let sentence = format!("has {count} entries; the most is {MAX_OTHER_MEMBERS}");
+            return Err(InvalidField::new("other_members", sentence));
         }
         if self.weight == Some(0) {
             let sentence = "is 0, which would serve nobody; drain the site instead";

@@ -114,7 +114,7 @@ fn health_of(service: &Service, site: &Site, view: &impl HealthView) -> wit::Hea
     let best = families
         .map(|family| view.health(service, site, family))
         .min();
-    match (site.intent, best) {
+    match (view.intent(site), best) {
         (Intent::ForcedUp, _) | (Intent::Auto, Some(Health::Up)) => wit::Health::Up,
         (Intent::ForcedDown, _) | (_, Some(Health::Down)) => wit::Health::Down,
         (Intent::Draining, _) => wit::Health::Draining,

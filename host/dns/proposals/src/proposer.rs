@@ -226,6 +226,7 @@ impl Proposer {
             last_resort: None,
             fastest: None,
             policy: None,
+            follow: None,
             without_lines: WithoutLines::Default,
             adopt: false,
             update_only: all_data().any(|data| data.values.iter().any(|value| !value.enabled)),

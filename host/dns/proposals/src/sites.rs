@@ -109,6 +109,7 @@ impl SitePool {
             code,
             name: String::new(),
             member: None,
+            other_members: Default::default(),
             lines: Vec::new(),
             fallback: None,
             addresses,

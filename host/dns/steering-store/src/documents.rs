@@ -95,6 +95,13 @@ pub struct ServicesAt {
     pub services: BTreeSet<ServiceName>,
 }
 
+/// How long a provider has lately taken from the start of a round until all name servers answered with its change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProviderDelay {
+    /// Milliseconds.
+    pub delay_ms: u64,
+}
+
 /// An operator has asked for a round of a zone now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApplyRequest {
@@ -221,6 +228,7 @@ impl Document for Binding {}
 impl Document for ZoneServices {
     const VERSION: u32 = 2;
 }
+impl Document for ProviderDelay {}
 impl Document for ApplyRequest {}
 impl Document for ZoneRecords {
     const VERSION: u32 = 2;

@@ -18,6 +18,9 @@
 //! | `owners/<service>` | `Owners`: who serves its lines | the leader |
 //! | `figures/<service>` | `Figures`: the demand of its lines and the load of its sites; from feature level 2 | operators |
 //! | `policy/<service>` | `PolicyStatus`: the failure or the warnings of its policy; from feature level 2 | the leader |
+//! | `evacuation` | `EvacuatedSite`: the site that is or was out of service; from feature level 2 | the leader |
+//! | `masters/<namespace>/<cluster>` | `MasterSites`: where the masters of a followed cluster are; from feature level 2 | the leader |
+//! | `delay/<provider>` | `ProviderDelay`: how long a change took until it was answered; from feature level 2 | the leader |
 //! | `verdict/<target>` | `Verdict`: whether a target is up | the leader |
 //! | `line-verdicts/<target>` | `LineVerdicts`: which lines reach a target, and how fast; from feature level 2 | the leader |
 //! | `line-history/<line>/<site>` | `LineHistory`: a day of latencies and outages; from feature level 2 | the leader |
@@ -66,6 +69,8 @@ prefixes! {
     OWNERS = "owners/", owners(ServiceName);
     FIGURES = "figures/", figures(ServiceName);
     POLICY_STATUSES = "policy/", policy_status(ServiceName);
+    MASTERS = "masters/", masters(str);
+    DELAYS = "delay/", delay(BindingName);
     VERDICTS = "verdict/", verdict(str);
     LINE_VERDICTS = "line-verdicts/", line_verdicts(str);
     SURVIVORS = "survivor/", survivor(ZoneName);
@@ -82,6 +87,8 @@ pub const LINE_HISTORIES: &str = "line-history/";
 pub const CHANGES: &str = "change/";
 /// The prefix of the parts of those entries.
 pub const CHANGE_PARTS: &str = "change-part/";
+/// The key of `EvacuatedSite`.
+pub const EVACUATION: &str = "evacuation";
 /// The key of the journal of sites and lines.
 pub const EVENTS: &str = "events";
 

@@ -34,7 +34,8 @@ pub use self::copies::{ActiveCopy, CopyHolder, CopyIndex, MAX_COPIES, Serves, Zo
 pub use self::credentials::{BindingSecret, seal};
 pub use self::detected::DetectedAddresses;
 pub use self::documents::{
-    ApplyRequest, BindingIdentity, DesiredSets, OwnedSets, ServicesAt, ZoneRecords, ZoneServices,
+    ApplyRequest, BindingIdentity, DesiredSets, OwnedSets, ProviderDelay, ServicesAt, ZoneRecords,
+    ZoneServices,
 };
 pub use self::documents::{Binding, SEALED};
 pub use self::edit::{SetChange, SetEdit, set_tag, set_texts};
@@ -83,6 +84,11 @@ impl SteeringStore {
     /// The sites, the services and the decisions on them, as this member has them in memory now.
     pub fn snapshot(&self) -> Arc<SteeringSnapshot> {
         self.snapshots.latest()
+    }
+
+    /// The same with all that this member has applied, which the snapshot in memory gets a moment later.
+    pub async fn current_snapshot(&self) -> Result<SteeringSnapshot, SteeringError> {
+        self.snapshot().caught_up(&self.member).await
     }
 
     /// The events of sites and lines.

@@ -2,6 +2,7 @@
 
 mod feed;
 mod health;
+mod service_health;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,8 +14,8 @@ use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_health::Verdict;
 use portolan_lines::targets::{self, Target, TargetId};
 use portolan_lines::{
-    Figures, HealthView, LineVerdicts, Owners, PolicyStatus, Service, Site, SiteAddresses,
-    why_unserved,
+    EvacuatedSite, Figures, HealthView, LineVerdicts, MasterSites, Owners, PolicyStatus, Service,
+    Site, SiteAddresses, why_unserved,
 };
 use portolan_types::{Document, Revision, now_ms};
 
@@ -49,6 +50,10 @@ pub struct SteeringSnapshot {
     pub detected: DocumentMap<DetectedAddresses>,
     /// By zone: what sites did while the group had no quorum.
     pub merged: DocumentMap<MergedActions>,
+    /// The site that was evacuated last, at the empty key.
+    pub evacuation: DocumentMap<EvacuatedSite>,
+    /// By `namespace/name` of the clusters that services follow.
+    pub masters: DocumentMap<MasterSites>,
     /// Documents that cannot be read, and why. Missing information must not move a line.
     pub unreadable: OrdMap<String, String>,
     /// By key: when this member got the present version of a site, its detected addresses or a service. The
@@ -60,7 +65,7 @@ pub struct SteeringSnapshot {
 
 impl SteeringSnapshot {
     /// Where its documents are in the store.
-    pub const PREFIXES: [&str; 9] = [
+    pub const PREFIXES: [&str; 11] = [
         keys::SITES,
         keys::SERVICES,
         keys::OWNERS,
@@ -70,6 +75,8 @@ impl SteeringSnapshot {
         keys::LINE_VERDICTS,
         keys::DETECTED_ADDRESSES,
         keys::SURVIVORS,
+        keys::EVACUATION,
+        keys::MASTERS,
     ];
 
     /// Reads the documents below these prefixes, as this member has them now.
@@ -87,6 +94,80 @@ impl SteeringSnapshot {
         Ok(snapshot)
     }
 
+    /// A copy with all that the member has applied since. It decodes only what has changed, unless a document is gone.
+    pub(crate) async fn caught_up(&self, member: &Member) -> Result<Self, SteeringError> {
+        let state = member.state(Consistency::Stale).await?;
+        let (mut newer, mut stored) = (self.clone(), 0);
+        newer.revision = state.revision();
+        for prefix in Self::PREFIXES {
+            for (key, record) in state.range(Space::Steering, prefix, "") {
+                stored += 1;
+                if record.modified > self.revision {
+                    newer.apply(&key, Some(&record));
+                }
+            }
+        }
+        match newer.count() == stored {
+            true => Ok(newer),
+            false => Self::load(member, &Self::PREFIXES).await,
+        }
+    }
+
+    fn count(&self) -> usize {
+        let each: [usize; Self::PREFIXES.len()] = [
+            self.sites.len(),
+            self.services.len(),
+            self.owners.len(),
+            self.figures.len(),
+            self.policy_statuses.len(),
+            self.verdicts.len(),
+            self.line_verdicts.len(),
+            self.detected.len(),
+            self.merged.len(),
+            self.evacuation.len(),
+            self.masters.len(),
+        ];
+        each.into_iter().sum()
+    }
+
+    /// Sets or deletes a document in this copy alone, to see what would follow.
+    pub fn assume(&mut self, key: &str, value: Option<bytes::Bytes>) {
+        let record = value.map(|value| Record {
+            value,
+            created: self.revision,
+            modified: self.revision,
+        });
+        self.apply(key, record.as_ref());
+    }
+
+    /// Fails if a document cannot be read.
+    pub fn check_readable(&self) -> Result<(), SteeringError> {
+        self.unreadable
+            .iter()
+            .next()
+            .map_or(Ok(()), |(key, reason)| {
+                Err(SteeringError::Document {
+                    key: key.clone(),
+                    message: format!("{reason}; until this is repaired, no line moves"),
+                })
+            })
+    }
+
+    /// The site that is evacuated now.
+    pub fn evacuated(&self) -> Option<&EvacuatedSite> {
+        self.evacuation
+            .get("")
+            .map(|it| &it.document)
+            .filter(|it| !it.has_returned)
+    }
+
+    /// The site with this code, in whatever case.
+    pub fn site(&self, code: &str) -> Option<&Site> {
+        self.sites
+            .get(&code.to_ascii_lowercase())
+            .map(|it| &it.document)
+    }
+
     /// Whether the same targets are checked as in another snapshot.
     pub fn has_same_targets(&self, other: &Self) -> bool {
         self.sites.ptr_eq(&other.sites)
@@ -100,6 +181,8 @@ impl SteeringSnapshot {
             && self.owners.ptr_eq(&other.owners)
             && self.verdicts.ptr_eq(&other.verdicts)
             && self.line_verdicts.ptr_eq(&other.line_verdicts)
+            && self.evacuation.ptr_eq(&other.evacuation)
+            && self.masters.ptr_eq(&other.masters)
     }
 
     /// All targets of checks, and what each is for.
@@ -138,6 +221,10 @@ impl SteeringSnapshot {
             update(&mut self.detected, rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::SURVIVORS) {
             update(&mut self.merged, rest, key, record)
+        } else if key == keys::EVACUATION {
+            update(&mut self.evacuation, "", key, record)
+        } else if let Some(rest) = key.strip_prefix(keys::MASTERS) {
+            update(&mut self.masters, rest, key, record)
         } else {
             return;
         };

@@ -6,9 +6,9 @@
 //! * `verify`: [`ZoneVerifier`] asks the name servers whether clients get the desired addresses.
 //! * `planner`: reads a zone, and plans its changes.
 //! * `survivor`: [`SurvivorSupervisor`] keeps lines served while the group has no quorum.
-//! * `health`: [`HealthMonitor`] probes sites; on the leader it decides what is up, and who serves the lines.
 //! * `catalogue`: [`Catalogue`] validates and stores the desired state: bindings, records, sites and services.
 //!
+//! [`HealthMonitor`], of `portolan-monitor`, probes sites; on the leader it decides what is up, and who serves the lines.
 //! The catalogue, the health monitor and the reconciler pass their results to one another through the store
 //! (`portolan-steering-store`), and call providers through `portolan-connections`.
 //!
@@ -19,12 +19,10 @@
 #![forbid(unsafe_code)]
 
 mod catalogue;
-mod health;
 mod hosts;
 mod line_copies;
 mod meter;
 mod overview;
-mod peers;
 mod planner;
 mod reconciler;
 mod steering;
@@ -32,16 +30,16 @@ mod survivor;
 mod verify;
 
 pub use catalogue::*;
-pub use health::{
-    AddressTracker, CheckView, HealthMonitor, LatencyStep, LineHealthView, LineSiteView, Probes,
-    PushOutcome, SiteReport,
-};
 pub use overview::{Overview, TROUBLES};
-pub use planner::{Clusters, NoClusters, NodesUnknown, Planner, ZoneDraft};
+pub use planner::{Clusters, NoClusters, NodesUnknown, PlacedNode, Planner, ZoneDraft};
 pub use portolan_connections::{PluginProviders, connect_to};
 pub use portolan_health::LineBasis;
 pub use portolan_line_data::LineData;
 pub use portolan_lines::{FigureReport, Figures, LineOutage, Reachability};
+pub use portolan_monitor::{
+    AddressTracker, CheckView, HealthMonitor, LatencyStep, LineHealthView, LineSiteView, Probes,
+    PushOutcome, SiteReport,
+};
 pub use portolan_steering_store::{
     Binding, ErrorKind, EventKind, EventLog, HistoryEntry, SEALED, SteeringError, SteeringEvent,
     SteeringOptions, SteeringStore, ZoneChange, ZoneHistories,
@@ -52,8 +50,8 @@ pub use reconciler::{
     RecordTroubleKind, ZoneState, ZoneStatus, ZoneView,
 };
 pub use steering::{Ports, Steering};
-pub use survivor::{SurvivorSupervisor, SurvivorView};
-pub use verify::{Verification, ZoneVerifier};
+pub use survivor::{SurvivorPlan, SurvivorSupervisor, SurvivorView};
+pub use verify::{Verification, ZoneVerifier, holds_addresses};
 
 #[cfg(test)]
 mod tests;

@@ -1,24 +1,17 @@
 //! Metrics: `portolan_dns_*`.
 
-use std::collections::BTreeMap;
-
-use portolan_dns::{BindingName, LineCode, SiteCode, ZoneName};
-use portolan_lines::SiteState;
+use portolan_dns::{BindingName, ZoneName};
+use portolan_monitor::HealthMeter;
 use prometheus::{GaugeVec, IntCounterVec, IntGaugeVec, Opts, Registry};
-
-use crate::health::MatrixMeter;
 
 /// Steering's metrics. Only the leader has those of zones. They are removed when its leadership ends.
 pub(crate) struct Meter {
-    pub(crate) matrix: MatrixMeter,
+    pub(crate) health: HealthMeter,
     planned: IntGaugeVec,
     refused: IntGaugeVec,
     changes: IntCounterVec,
     drift: IntCounterVec,
     last_good: GaugeVec,
-    sites: IntGaugeVec,
-    lines: IntGaugeVec,
-    moves: IntCounterVec,
     survivor_lines: IntGaugeVec,
 }
 
@@ -32,7 +25,7 @@ impl Meter {
         let seconds =
             |name, help, labels| register(registry, GaugeVec::new(opts(name, help), labels)?);
         Ok(Self {
-            matrix: MatrixMeter::new(registry)?,
+            health: HealthMeter::new(registry)?,
             planned: gauge(
                 "plan_changes",
                 "Changes that a zone needs, as of its last comparison.",
@@ -57,21 +50,6 @@ impl Meter {
                 "last_good_reconcile_timestamp_seconds",
                 "When a zone was last in sync, apart from refused record sets.",
                 &["zone"],
-            )?,
-            sites: gauge(
-                "sites",
-                "Sites by state. Only the leader reports it.",
-                &["state"],
-            )?,
-            lines: gauge(
-                "lines_owned",
-                "Lines of services that a site serves, by site and line.",
-                &["site", "line"],
-            )?,
-            moves: counter(
-                "line_moves_total",
-                "Lines of services that got another site, by the site that has them now.",
-                &["to"],
             )?,
             survivor_lines: gauge(
                 "survivor_lines",
@@ -103,32 +81,8 @@ impl Meter {
             .set(at_ms as f64 / 1_000.0);
     }
 
-    /// A line moved to another site.
-    pub(crate) fn moved(&self, to: &str) {
-        self.moves.with_label_values(&[to]).inc();
-    }
-
-    /// Sets how many sites are in which state, and how many lines each site serves.
-    pub(crate) fn sites(
-        &self,
-        states: &[SiteState],
-        owned: &BTreeMap<(&SiteCode, &LineCode), i64>,
-    ) {
-        for state in SiteState::ALL {
-            let count = states.iter().filter(|it| **it == state).count();
-            set(&self.sites, &[state.as_str()], count);
-        }
-        self.lines.reset();
-        for ((site, line), count) in owned {
-            let labels = [site.as_str(), line.as_str()];
-            self.lines.with_label_values(&labels).set(*count);
-        }
-    }
-
     /// Removes the metrics that only a leader has.
     pub(crate) fn stop_leading(&self) {
-        self.sites.reset();
-        self.lines.reset();
         self.planned.reset();
         self.refused.reset();
         self.last_good.reset();

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::ZoneName;
+use portolan_monitor::site_troubles;
 use portolan_steering_store::{SteeringError, SteeringEvent, keys};
 use portolan_types::{Trouble, TroubleKind, now_ms};
 
 use crate::catalogue::SiteView;
-use crate::health::site_troubles;
 use crate::reconciler::{ZoneStatus, by_zone, zone_troubles};
 use crate::steering::Steering;
 use crate::verify::verification_troubles;

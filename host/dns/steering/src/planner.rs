@@ -24,7 +24,7 @@ use portolan_types::Revision;
 use tokio::task::JoinError;
 
 use self::basis::Basis;
-pub use self::clusters::{Clusters, NoClusters, NodesUnknown};
+pub use self::clusters::{Clusters, NoClusters, NodesUnknown, PlacedNode};
 use self::comparison::{Compared, Comparer};
 pub use self::draft::ZoneDraft;
 pub(crate) use self::ownership::OwnershipIndex;
@@ -96,7 +96,8 @@ pub(crate) struct Composition {
 pub struct Planner {
     pub(crate) store: SteeringStore,
     pub(crate) connections: Arc<Connections>,
-    pub(crate) clusters: Arc<dyn Clusters>,
+    /// Where the nodes of clusters are.
+    pub clusters: Arc<dyn Clusters>,
     /// Knows which lines must not move, because a site holds them without the group.
     pub(crate) survivor: Arc<SurvivorSupervisor>,
 }

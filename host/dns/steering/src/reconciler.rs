@@ -24,7 +24,8 @@ use portolan_consensus::documents::encode;
 use portolan_consensus::{Feature, Space, Txn};
 use portolan_dns::{BindingName, ServiceName, ZoneName};
 use portolan_steering_store::{
-    ApplyRequest, Scope, ServicesAt, SteeringError, SteeringOptions, SteeringStore, keys, zone_name,
+    ActiveCopy, ApplyRequest, Scope, ServicesAt, SteeringError, SteeringOptions, SteeringStore,
+    keys, zone_name,
 };
 pub use portolan_steering_store::{
     ProviderStatus, RecordTrouble, RecordTroubleKind, ZoneState, ZoneStatus,
@@ -95,6 +96,11 @@ impl Reconciler {
         }
         each.retain(|it| it.last_reconcile_ms.is_some());
         Ok(ZoneStatus::of_copies(&each))
+    }
+
+    /// The state of a zone at one provider, as this member knows it.
+    pub async fn status_of_copy(&self, active: &ActiveCopy) -> Result<ZoneStatus, SteeringError> {
+        self.statuses.of(active).await
     }
 
     /// The zones with desired records.

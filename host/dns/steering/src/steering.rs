@@ -9,6 +9,7 @@ use portolan_consensus::{Member, Worker};
 use portolan_dns::Providers;
 use portolan_health::Detector;
 use portolan_line_data::LineData;
+use portolan_monitor::{AddressTracker, Evaluator, HealthMonitor, Probes};
 use portolan_policies::Policies;
 use portolan_steering_store::{SteeringError, SteeringOptions, SteeringStore};
 use portolan_verify::Verifier;
@@ -16,14 +17,13 @@ use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
 use crate::catalogue::Catalogue;
-use crate::health::{AddressTracker, Evaluator, HealthMonitor, Probes};
 use crate::hosts::resolve_hosts;
 use crate::line_copies::LineCopies;
 use crate::meter::Meter;
 use crate::planner::{Clusters, Planner};
 use crate::reconciler::{Reconciler, Scheduler, ZoneStatuses};
 use crate::survivor::SurvivorSupervisor;
-use crate::verify::{ZoneVerifier, watch_zones};
+use crate::verify::{ZoneVerifier, measure_delays, watch_zones};
 
 /// DNS steering on this member. Everything that must last is in the store; what its parts hold can be lost.
 pub struct Steering {
@@ -196,13 +196,15 @@ impl Steering {
         drop(worker);
         let evaluator = Evaluator {
             monitor: &self.health,
-            meter: &self.meter,
+            meter: &self.meter.health,
             policies: &self.policies,
         };
         tokio::join!(
             evaluator.run(term.clone(), health),
             term.clone()
                 .run_until_cancelled_owned(resolve_hosts(&self.verifier)),
+            term.clone()
+                .run_until_cancelled_owned(measure_delays(&self.verifier)),
             advising,
             copying,
             sweeping,

@@ -30,6 +30,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use portolan_connections::Connections;
 use portolan_dns::ZoneName;
+use portolan_monitor::OwnObservations;
 use portolan_steering_store::SteeringStore;
 use portolan_survivor::{LineKey, Quorum, SiteName};
 use portolan_types::MemberId;
@@ -41,10 +42,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::local_state::LocalState;
 pub(crate) use self::permit::MovePermit;
-use self::plans::{SurvivorPlan, plans};
+pub use self::plans::SurvivorPlan;
+use self::plans::plans;
 use self::quorum::QuorumWatch;
 use self::zone_runner::ZoneRunner;
-use crate::health::OwnObservations;
 use crate::meter::Meter;
 
 /// The state of survivor mode in one zone, as `GET /api/v1/dns/survivor` shows it.

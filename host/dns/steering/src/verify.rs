@@ -4,21 +4,28 @@
 //! * `shared_servers`: what to expect of name servers that may be those of a zone's other provider.
 //! * `troubles`: the findings as troubles.
 //! * `now`: the same questions on an operator's request, on any member.
+//! * `confirm`: the same questions until a planned move is answered. `delays`: how long providers take for a change.
 
+mod confirm;
+mod delays;
 mod inbox;
 mod now;
 mod shared_servers;
 mod troubles;
 mod zone_watch;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_connections::{Connections, CopyBinding};
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::ZoneName;
 use portolan_steering_store::{Scope, SteeringError, SteeringStore, ZoneCopy};
+use portolan_types::MemberId;
 use portolan_verify::{Servers, Verifier, ZoneSetup};
 
+pub use self::confirm::holds_addresses;
+pub(crate) use self::delays::measure_delays;
 pub(crate) use self::inbox::Inboxes;
 pub use self::now::Verification;
 pub(crate) use self::troubles::verification_troubles;
@@ -36,6 +43,12 @@ pub struct ZoneVerifier {
 }
 
 impl ZoneVerifier {
+    /// The members whose embedded servers answer for a copy, as the leader has last found them. Empty if other servers
+    /// do, or if that is not known.
+    pub fn serving_members(&self, copy: &ZoneCopy) -> BTreeSet<MemberId> {
+        self.inboxes.peek(copy, |known| known.members.clone())
+    }
+
     /// The servers that are asked for a zone at one of its providers.
     async fn find_servers(
         &self,

@@ -27,6 +27,8 @@ use crate::servers::{NameServers, Server, Servers, ZoneSetup};
 const AT_ONCE: usize = 32;
 /// How much faster than routine queries the urgent ones may be sent.
 const URGENT_FACTOR: u32 = 10;
+/// How many names that somebody waits for are asked between two looks at the rate.
+const PACED_NAMES: usize = 100;
 
 /// Verifies names. One serves all zones, which share its rate.
 pub struct Verifier {
@@ -113,6 +115,31 @@ impl Verifier {
         names: &[Expected],
         is_urgent: bool,
     ) -> (Vec<NameReport>, Instant) {
+        let (reports, queries) = self.reports(servers, names).await;
+        (reports, self.next_turn(queries, is_urgent))
+    }
+
+    /// Asks all servers for names that somebody waits for, several at a time. The rate holds only if NS records name
+    /// the servers: those may be a vendor's.
+    pub async fn verify_now(&self, servers: &Servers, names: &[Expected]) -> Vec<NameReport> {
+        let is_paced = servers.servers.iter().any(|server| server.is_delegated);
+        let size = if is_paced { PACED_NAMES } else { usize::MAX };
+        let (mut all, mut turn) = (Vec::new(), Instant::now());
+        for batch in names.chunks(size) {
+            tokio::time::sleep_until(turn).await;
+            let parts = batch.chunks(batch.len().div_ceil(AT_ONCE / 2));
+            for (reports, queries) in join_all(parts.map(|it| self.reports(servers, it))).await {
+                all.extend(reports);
+                if is_paced {
+                    turn = self.next_turn(queries, true);
+                }
+            }
+        }
+        all
+    }
+
+    /// A report for each name, and the number of queries.
+    async fn reports(&self, servers: &Servers, names: &[Expected]) -> (Vec<NameReport>, usize) {
         let each = servers.servers.iter();
         let each = join_all(each.map(|server| self.ask(server, servers, names))).await;
         let mut by_name: Vec<Vec<Exchange<'_>>> = names.iter().map(|_| Vec::new()).collect();
@@ -123,7 +150,7 @@ impl Verifier {
         let queries: usize = by_name.iter().map(|asked| asked.len().max(1)).sum();
         let reports = names.iter().zip(&by_name);
         let reports = reports.map(|(expected, asked)| compare(expected, servers, asked));
-        (reports.collect(), self.next_turn(queries, is_urgent))
+        (reports.collect(), queries)
     }
 
     /// Asks one server, with the index of each name. Once it has failed, the other questions fail at once.

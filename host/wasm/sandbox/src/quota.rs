@@ -82,6 +82,11 @@ impl Quotas {
         self.longest(|limit, now| limit.wait_for_routine(now, requests))
     }
 
+    /// How long until the last of so many requests of a failover may be sent.
+    pub fn wait_for_failover(&self, requests: u32) -> Duration {
+        self.longest(|limit, now| limit.wait_for_failover(now, requests))
+    }
+
     /// The most requests that a routine call should send; none if it does not matter.
     pub fn routine_burst(&self) -> Option<u32> {
         self.limits

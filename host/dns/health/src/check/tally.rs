@@ -108,6 +108,16 @@ impl Tally {
         heard_ms.saturating_add(if is_suspect { pause / 5 * 2 } else { pause })
     }
 
+    /// The longest time from the death of a target that was up until it is seen down: it dies right after a probe, and
+    /// all further ones time out. Milliseconds.
+    pub fn detection_ms(pace: &Pace) -> u64 {
+        let (pause, failures) = (
+            pace.interval_ms * 11 / 10,
+            u64::from(pace.down_after.max(1)),
+        );
+        pause + failures * pace.timeout_ms + (failures - 1) * (pause / 5 * 2)
+    }
+
     fn count(&mut self, finding: ProbeOutcome) {
         let one_more = |count: u32| count.saturating_add(1);
         (self.successes, self.failures, self.inabilities) = match finding {

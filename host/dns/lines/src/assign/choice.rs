@@ -1,5 +1,6 @@
 //! The choice of one line's owner, in one family.
 
+mod directed;
 mod steered;
 
 use std::collections::BTreeSet;
@@ -20,6 +21,8 @@ pub(super) struct Choice<'a, S> {
     pub(super) sites: &'a [Site],
     pub(super) view: &'a S,
     pub(super) before: &'a Owners,
+    /// Counts in place of the line's owner in `before`, at the end of an evacuation.
+    pub(super) restored: Option<&'a Owner>,
     pub(super) advice: &'a Advice,
     /// All families that the service has records in.
     pub(super) families: &'a [Family],
@@ -53,10 +56,23 @@ struct Candidate<'a> {
 impl<'a, S: HealthView> Choice<'a, S> {
     /// The owner from now on. None if the line has no record.
     pub(super) fn make(&self) -> Option<Owner> {
+        let restored = self.restore();
+        Choice {
+            restored: restored.as_ref(),
+            ..*self
+        }
+        .decide()
+    }
+
+    fn decide(&self) -> Option<Owner> {
         let mut held = self.held();
         let candidates = self.candidates(&held);
-        let by_policy = self.by_policy(&candidates);
-        let mut owner = by_policy.or_else(|| self.by_rule(&candidates))?;
+        let mut owner = self
+            .by_masters(&candidates)
+            .or_else(|| self.by_evacuation(&candidates))
+            .or_else(|| self.by_policy(&candidates))
+            .or_else(|| self.by_rule(&candidates))?;
+        owner.before_evacuation = self.remembered(&owner).map(Box::new);
         held.retain(|code| self.would_displace(code, &owner));
         let is_ready = |it: &&Candidate<'_>| it.fitness == Fitness::Held;
         let ready = candidates.iter().filter(is_ready).map(|it| it.rank.code);
@@ -99,7 +115,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
     }
 
     fn standing(&self) -> Option<&'a Owner> {
-        self.before.of(self.line, self.family)
+        self.restored
+            .or_else(|| self.before.of(self.line, self.family))
     }
 
     fn owns(&self, code: &SiteCode) -> bool {
@@ -172,8 +189,12 @@ impl<'a, S: HealthView> Choice<'a, S> {
     }
 
     fn fitness(&self, site: &Site) -> Option<Fitness> {
+        self.fitness_with(self.view.intent(site), site)
+    }
+
+    fn fitness_with(&self, intent: Intent, site: &Site) -> Option<Fitness> {
         let owns = self.owns(&site.code);
-        match (site.intent, self.health(site)) {
+        match (intent, self.health(site)) {
             (Intent::ForcedUp, _) | (Intent::Auto, Health::Up) => Some(Fitness::Healthy),
             (Intent::ForcedDown, _) => None,
             (_, Health::Down) => {
@@ -194,7 +215,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let is_awaited = |site: &&Site| {
             let has_address = |family: &Family| self.view.has_address(site, *family);
             self.standing().is_none()
-                && site.intent == Intent::Auto
+                && self.view.intent(site) == Intent::Auto
                 && !Family::ALL.iter().any(has_address)
         };
         let sites = self.sites.iter().filter(is_awaited);
@@ -207,7 +228,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let may_beat = |(rank, site): (Rank<'_>, &Site)| {
             (Fitness::Healthy, rank) < (best.fitness, best.rank)
                 && rank.tier != Tier::LastResort
-                && site.intent == Intent::Auto
+                && self.view.intent(site) == Intent::Auto
                 && self.health(site) == Health::Pending
         };
         self.standing().is_none() && self.able().any(may_beat)
@@ -217,7 +238,14 @@ impl<'a, S: HealthView> Choice<'a, S> {
     /// dead, but not over one that leads to the last resort.
     fn needs_last_resort(&self) -> bool {
         let mut families = self.families.iter();
-        !families.any(|&family| Self { family, ..*self }.has_regular_site())
+        !families.any(|&family| {
+            Self {
+                family,
+                restored: None,
+                ..*self
+            }
+            .has_regular_site()
+        })
     }
 
     fn has_regular_site(&self) -> bool {
@@ -227,7 +255,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
             // The record of a new line may point to a site that works, and that merely has no verdict.
             None => {
                 !self.before.lines.contains_key(self.line)
-                    && site.intent == Intent::Auto
+                    && self.view.intent(site) == Intent::Auto
                     && self.health(site) != Health::Down
             }
         })
@@ -247,6 +275,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let is_held = |site: &&Site| {
             let is_out = match (site.intent, self.health(site)) {
                 (Intent::ForcedUp, _) => false,
+                // Its outages are expected, and its return is its fail-back.
+                (Intent::Auto, _) if self.view.is_evacuated(&site.code) => false,
                 (Intent::Draining | Intent::ForcedDown, _) | (_, Health::Down) => true,
                 (_, Health::Returning { .. }) => !self.owns(&site.code),
                 _ => false,
@@ -265,7 +295,10 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let rank = |code: &SiteCode| self.able().map(|it| it.0).find(|it| it.code == code);
         let best = owner.sites.iter().filter_map(rank).min();
         let displaces = |own: Rank<'_>| {
-            best.is_none_or(|best| own < best || own.tier == best.tier && self.is_spread(own.tier))
+            self.successor() == Some(code)
+                || best.is_none_or(|best| {
+                    own < best || own.tier == best.tier && self.is_spread(own.tier)
+                })
         };
         !owner.sites.contains(code) && rank(code).is_some_and(displaces)
     }
@@ -357,6 +390,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let fails_for_all = self.view.health(self.service, site, self.family) == Health::Down;
         let line = self.line;
         Some(match (site.intent, self.fitness(site)) {
+            _ if self.view.is_evacuated(code) => format!("{code} is evacuated"),
             (Intent::ForcedDown | Intent::Draining, _) => format!("{code} is {}", site.intent),
             (_, None) if fails_for_all => format!("{code} is down"),
             (_, None) => format!("{code} cannot be reached from {line}"),

@@ -1,5 +1,6 @@
 //! The order of the sites, as they themselves give it.
 
+mod directed;
 mod own_choice;
 mod steered;
 

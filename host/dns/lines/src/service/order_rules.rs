@@ -13,9 +13,14 @@ const WITHOUT_QUORUM: &str = "survivor mode has a fixed order of the sites with 
                               by themselves";
 const PRIMARY_SERVES: &str =
     "the primary serves all lines alone, and the spares follow in their order";
+const MASTERS_DECIDE: &str = "the masters decide where its lines are, and when they move";
 
 /// Two fields that exclude each other, and why.
-const CONFLICTS: [(&str, &str, &str); 9] = [
+const CONFLICTS: [(&str, &str, &str); 13] = [
+    ("follow", "survivor", WITHOUT_QUORUM),
+    ("follow", "fail_back", MASTERS_DECIDE),
+    ("follow", "fastest", MASTERS_DECIDE),
+    ("follow", "policy", MASTERS_DECIDE),
     ("fail_back", "survivor", WITHOUT_QUORUM),
     ("last_resort", "survivor", WITHOUT_QUORUM),
     ("fastest", "survivor", WITHOUT_QUORUM),
@@ -50,6 +55,7 @@ impl Service {
             ("last_resort", self.last_resort.is_some()),
             ("fastest", self.fastest.is_some()),
             ("policy", self.policy.is_some()),
+            ("follow", self.follow.is_some()),
         ];
         let fields = fields.into_iter();
         fields.filter_map(|(field, is_set)| is_set.then_some(field))
@@ -83,6 +89,9 @@ impl Service {
         if let Some(policy) = &self.policy {
             check_count("policy.capacity", policy.capacity.len())?;
             policy.check()?;
+        }
+        if let Some(follow) = &self.follow {
+            follow.check()?;
         }
         self.fastest.map_or(Ok(()), |fastest| fastest.check())
     }

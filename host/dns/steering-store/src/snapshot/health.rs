@@ -7,8 +7,11 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_health::median_ms;
-use portolan_lines::targets::{self, Target};
-use portolan_lines::{Health, HealthView, Service, Site, SiteAddresses, SiteHealth, checks_at};
+use portolan_lines::targets::{self, Target, TargetId};
+use portolan_lines::{
+    EvacuatedSite, FollowedCluster, Health, HealthView, MasterSites, Service, Site, SiteAddresses,
+    SiteHealth, checks_at,
+};
 
 use super::SteeringSnapshot;
 use crate::keys;
@@ -56,7 +59,8 @@ impl<'a> SnapshotHealth<'a> {
         let health = sites
             .entry((site.code.clone(), line.cloned()))
             .or_insert_with(|| {
-                let health_of = |target: &Target| self.target(line, target, site, None);
+                let health_of =
+                    |target: &Target| self.target(line, target, &target.id(), site, None);
                 let dead = self.snapshot.dead_uplinks(site).map(|(family, _)| family);
                 Arc::new(SiteHealth::of(site, self.addresses, health_of).without(site, dead))
             });
@@ -80,7 +84,8 @@ impl<'a> SnapshotHealth<'a> {
         site: &Site,
         family: Family,
     ) -> Vec<(IpAddr, Health)> {
-        let health_of = |target: &Target| self.target(line, target, site, Some(service));
+        let health_of =
+            |target: &Target| self.target(line, target, &target.id(), site, Some(service));
         self.site_health_on(line, site)
             .for_service(service, site, family, health_of)
     }
@@ -113,14 +118,15 @@ impl<'a> SnapshotHealth<'a> {
         }
     }
 
-    fn target(
+    pub(super) fn target(
         &self,
         line: Option<&LineCode>,
         target: &Target,
+        id: &TargetId,
         site: &Site,
         service: Option<&Service>,
     ) -> Health {
-        if let Some(verdict) = self.snapshot.verdict_on(line, &target.id()) {
+        if let Some(verdict) = self.snapshot.verdict_on(line, id) {
             return targets::health(target, verdict, self.now_ms);
         }
         let keys = [keys::site(&site.code), keys::detected_addresses(&site.code)].into_iter();
@@ -166,6 +172,17 @@ impl HealthView for SnapshotHealth<'_> {
         family: Family,
     ) -> Vec<(IpAddr, Health)> {
         self.several_addresses(Some(line), service, site, family)
+    }
+
+    fn masters(&self, cluster: &FollowedCluster) -> Option<&MasterSites> {
+        self.snapshot
+            .masters
+            .get(&cluster.to_string())
+            .map(|it| &it.document)
+    }
+
+    fn evacuated(&self) -> Option<&EvacuatedSite> {
+        self.snapshot.evacuated()
     }
 
     /// By the service's check, which is the same at all sites. Only a service without one uses those of the sites.

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use portolan_connections::Connections;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Feature;
+use portolan_consensus::Space;
 use portolan_consensus::documents::{Stored, until_settled};
 use portolan_dns::{BindingName, DnsProvider, ProviderError, ZoneName};
 use portolan_sandbox::{Access, BindingLimits, HostGrant, Proxy, RotatingCredentials};
@@ -253,7 +254,8 @@ impl Bindings {
             let current = self.load_expected(&name, revision).await?;
             let stored = current.ok_or_else(|| no_binding(&name))?;
             let key = keys::binding(&name);
-            let mut txn = delete_if(key, stored.modified);
+            let mut txn =
+                delete_if(key, stored.modified).delete(Space::Steering, keys::delay(&name));
             for zone in &stored.document.zones {
                 txn = release_zone(&self.store, txn, &name, zone, force).await?;
             }

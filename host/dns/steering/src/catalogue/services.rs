@@ -49,6 +49,8 @@ pub struct ServiceSpec {
     _health: Option<Value>,
     #[serde(default, rename = "trouble")]
     _trouble: Option<Value>,
+    #[serde(default, rename = "away_from_data")]
+    _away_from_data: Option<Value>,
     #[serde(default, rename = "policy_status")]
     _policy_status: Option<Value>,
     #[serde(default, rename = "figures")]

@@ -9,7 +9,7 @@ use portolan_consensus::Consistency::{self, Linearizable, Stale};
 use portolan_consensus::Space;
 use portolan_consensus::documents::{Stored, until_settled};
 use portolan_dns::{Family, LineCode, SiteCode, ZoneName};
-use portolan_lines::{Intent, Site, SiteState, uplinks};
+use portolan_lines::{EvacuatedSite, HealthView as _, Intent, Site, SiteState, uplinks};
 use portolan_steering_store::{
     EventKind, SnapshotHealth, SteeringError, SteeringStore, delete_if, keys, put_if, revision_of,
 };
@@ -32,6 +32,9 @@ pub struct SiteView {
     pub state: SiteState,
     /// Why it is in this state.
     pub reason: String,
+    /// Whether it is evacuated. It then counts as draining, whatever its `intent` is.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub evacuated: bool,
     /// Since when its check has had this verdict. Milliseconds since 1970.
     pub since_ms: Option<u64>,
     /// Its addresses, given, detected or resolved.
@@ -64,6 +67,8 @@ pub struct SiteSpec {
     _state: Option<SiteState>,
     #[serde(default, rename = "reason")]
     _reason: Option<String>,
+    #[serde(default, rename = "evacuated")]
+    _evacuated: bool,
     #[serde(default, rename = "since_ms")]
     _since_ms: Option<u64>,
     #[serde(default, rename = "known_addresses")]
@@ -182,11 +187,13 @@ impl Sites {
         until_settled(|| async {
             let current = self.load_expected(&code, revision).await?;
             let stored = current.ok_or_else(|| no_site(&code))?;
+            let evacuation = self.check_in_service(&stored.document.code).await?;
             if !force {
                 self.check_unneeded(&code).await?;
             }
             let key = keys::site(&code);
             let txn = delete_if(key, stored.modified)
+                .guard(Space::Steering, keys::EVACUATION, evacuation)
                 .delete(Space::Steering, keys::detected_addresses(&code));
             let text = format!("the site {code} was deleted");
             self.store
@@ -196,6 +203,22 @@ impl Sites {
             Ok(())
         })
         .await
+    }
+
+    /// Refuses a site that is evacuated. Returns the revision of the document that says so.
+    async fn check_in_service(&self, code: &SiteCode) -> Result<Revision, SteeringError> {
+        let stored = self
+            .store
+            .load::<EvacuatedSite>(keys::EVACUATION, Stale)
+            .await?;
+        match stored.as_ref().map(|it| &it.document) {
+            Some(last) if last.site == *code && !last.has_returned => {
+                Err(SteeringError::Conflict(format!(
+                    "the site {code} is evacuated; end that first, with `portolan site return`"
+                )))
+            }
+            _ => Ok(revision_of(&stored)),
+        }
     }
 
     async fn check_unneeded(&self, code: &SiteCode) -> Result<(), SteeringError> {
@@ -274,6 +297,11 @@ impl Sites {
             "min_healthy",
             site.min_healthy.is_some(),
         )?;
+        check_level(
+            &self.store.member,
+            "other_members",
+            !site.other_members.is_empty(),
+        )?;
         let before = current.as_ref().map(|it| &it.document);
         let old_host = before.and_then(|it| it.host.as_ref());
         if site.host.is_some() && site.host.as_ref() != old_host {
@@ -304,8 +332,9 @@ impl Sites {
         let site = stored.document;
         let addresses = snapshot.addresses_at([&site]);
         let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
-        let state = SiteState::of(site.intent, health_view.site(&site));
+        let state = SiteState::of(health_view.intent(&site), health_view.site(&site));
         let mut view = SiteView {
+            evacuated: health_view.is_evacuated(&site.code),
             pushed_ms: snapshot.pushed_ms(&site),
             known_addresses: Family::ALL
                 .into_iter()
@@ -320,7 +349,9 @@ impl Sites {
             state,
             revision: stored.modified,
         };
-        if state == SiteState::Down && snapshot.dead_uplinks(&view.site).next().is_some() {
+        if view.evacuated {
+            view.reason = "it is evacuated".to_owned();
+        } else if state == SiteState::Down && snapshot.dead_uplinks(&view.site).next().is_some() {
             view.reason = "its uplink is down: the member finds no address through it".to_owned();
         }
         view

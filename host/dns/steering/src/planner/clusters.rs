@@ -10,11 +10,33 @@ use portolan_lines::ClusterTarget;
 #[error("{0}")]
 pub struct NodesUnknown(pub String);
 
+/// A node of a shard that a service points to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlacedNode {
+    /// The index of its shard.
+    pub shard: usize,
+    /// Its host and port.
+    pub addr: String,
+    /// Its site.
+    pub site: Option<String>,
+    /// Whether it is the master.
+    pub is_master: bool,
+    /// Whether it is a replica that is up and within its lag.
+    pub is_readable: bool,
+    /// Whether it is out of service.
+    pub is_drained: bool,
+}
+
 /// Where the nodes of sharded clusters are, according to the store.
 #[async_trait]
 pub trait Clusters: Send + Sync {
     /// The addresses of the nodes that a service follows.
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown>;
+
+    /// All nodes of those shards, whatever their role. Empty if they are not known.
+    async fn placement(&self, _target: &ClusterTarget) -> Vec<PlacedNode> {
+        Vec::new()
+    }
 
     /// Whether a change of this key in the clusters' space of the store can change those nodes.
     fn depends_on(&self, _target: &ClusterTarget, _key: &str) -> bool {

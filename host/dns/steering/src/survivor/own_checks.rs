@@ -70,8 +70,7 @@ impl<'a> OwnChecks<'a> {
         if *target == Target::Member(self.supervisor.store.member.id()) {
             return Health::Up;
         }
-        let seen = self.supervisor.observations.of(&target.id());
-        match seen.map(|seen| seen.state) {
+        match self.supervisor.observations.state_of(&target.id()) {
             Some(TargetState::Up) => Health::Up,
             Some(TargetState::Down) => Health::Down,
             Some(TargetState::Unknown) | None => Health::Unknown,

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use portolan_consensus::documents::Stored;
 use portolan_dns::{Family, RecordKey, SiteCode, Ttl, ZoneName};
 use portolan_lines::{
-    Service, Site, SiteAddresses, SurvivorMode, Target, in_order, record_key, service_lines,
+    EvacuatedSite, Service, Site, SiteAddresses, SurvivorMode, Target, in_order, record_key,
+    service_lines,
 };
 use portolan_steering_store::SteeringSnapshot;
 use portolan_survivor::{LineKey, LineRule, SiteName};
@@ -14,14 +15,15 @@ use portolan_types::MemberId;
 
 /// The plan of one zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct SurvivorPlan {
+pub struct SurvivorPlan {
     /// The longest interval of its services. Milliseconds.
-    pub(crate) interval_ms: u64,
+    pub interval_ms: u64,
     /// The revision of the last change to the configuration behind it.
     pub(crate) revision: u64,
     /// The highest sequence that the group has merged into its history.
     pub(crate) floor: u64,
-    pub(crate) rules: Vec<LineRule>,
+    /// The lines that can move without the group.
+    pub rules: Vec<LineRule>,
     /// The member that writes for each site.
     pub(crate) members: BTreeMap<SiteName, MemberId>,
     pub(crate) codes: BTreeMap<SiteName, SiteCode>,
@@ -54,7 +56,7 @@ fn in_survivor_mode(
 
 impl SurvivorPlan {
     /// The plan of a zone. None if no service of the zone is in survivor mode.
-    pub(crate) fn of(snapshot: &SteeringSnapshot, zone: &ZoneName) -> Option<Self> {
+    pub fn of(snapshot: &SteeringSnapshot, zone: &ZoneName) -> Option<Self> {
         let of_zone = |(stored, _): &(&Stored<Service>, _)| stored.document.zone == *zone;
         let mut services = in_survivor_mode(snapshot).filter(of_zone).peekable();
         services.peek()?;
@@ -63,7 +65,7 @@ impl SurvivorPlan {
         for (stored, survivor) in services {
             plan.interval_ms = plan.interval_ms.max(survivor.interval_ms);
             plan.revision = plan.revision.max(stored.modified.0);
-            plan.add(&stored.document, &sites, &addresses);
+            plan.add(&stored.document, &sites, &addresses, snapshot.evacuated());
         }
         Some(plan)
     }
@@ -75,6 +77,7 @@ impl SurvivorPlan {
         addresses: &SiteAddresses,
     ) -> Self {
         let revisions = snapshot.sites.values().map(|stored| stored.modified.0);
+        let revisions = revisions.chain(snapshot.evacuation.values().map(|it| it.modified.0));
         let merged = snapshot.merged.get(zone.as_str());
         let mut plan = Self {
             revision: revisions.max().unwrap_or(0),
@@ -97,7 +100,13 @@ impl SurvivorPlan {
         plan
     }
 
-    fn add(&mut self, service: &Service, sites: &[Site], addresses: &SiteAddresses) {
+    fn add(
+        &mut self,
+        service: &Service,
+        sites: &[Site],
+        addresses: &SiteAddresses,
+        evacuated: Option<&EvacuatedSite>,
+    ) {
         let Ok(domain) = service.domain() else { return };
         for line in service_lines(service, sites) {
             for family in service.types.iter().map(|rtype| rtype.family()) {
@@ -107,7 +116,10 @@ impl SurvivorPlan {
                     family,
                 };
                 let reached = |site: &Site| addresses.contains_key(&(site.code.clone(), family));
-                let order = in_order(service, sites, &line, reached);
+                let mut order = in_order(service, sites, &line, reached);
+                if let Some(evacuated) = evacuated {
+                    evacuated.reorder(&mut order);
+                }
                 match rule(&key, &order) {
                     Ok(rule) => self.rules.push(rule),
                     Err(why) => {

@@ -7,6 +7,7 @@ pub(crate) mod fixtures;
 mod hosts;
 mod level_2;
 mod level_2_access;
+mod level_2_evacuations;
 mod level_2_policies;
 mod level_2_uplinks;
 mod lines;

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use portolan_dns::{Action, Desired, DnsProvider as _, DomainName, ServiceName, at_name};
 use portolan_steering_store::{Scope, ZoneCopy};
+use portolan_types::MemberId;
 use portolan_verify::{AddressSets, Expected};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::delays::Samples;
 use crate::planner::Survey;
 
 /// The inboxes of all copies of zones.
@@ -22,6 +24,7 @@ pub(crate) struct Inboxes {
     /// The names that get wrong answers although the provider showed the right ones.
     doubted: Mutex<Vec<(ZoneCopy, DomainName)>>,
     doubts: Notify,
+    pub(super) samples: Samples,
 }
 
 /// The inbox of one copy.
@@ -46,6 +49,8 @@ pub(super) struct ZoneExpectations {
     pub(super) unread: HashMap<DomainName, Instant>,
     /// The names that the watch has not taken yet, each with whether it is urgent.
     pub(super) changed: HashMap<DomainName, bool>,
+    /// The members that answer for the zone, unless its binding names other servers.
+    pub(super) members: BTreeSet<MemberId>,
 }
 
 impl Inboxes {
@@ -61,6 +66,16 @@ impl Inboxes {
             inbox
         });
         Arc::clone(inbox)
+    }
+
+    /// Reads what is known of a copy, without starting a watch for it.
+    pub(super) fn peek<T: Default>(
+        &self,
+        copy: &ZoneCopy,
+        read: impl FnOnce(&ZoneExpectations) -> T,
+    ) -> T {
+        let inbox = self.zones.lock().get(copy).cloned();
+        inbox.map(|it| read(&it.known.lock())).unwrap_or_default()
     }
 
     /// Waits for inboxes that nobody watches yet.
@@ -87,6 +102,7 @@ impl Inboxes {
         self.zones.lock().clear();
         self.unwatched.lock().clear();
         self.doubted.lock().clear();
+        self.samples.clear();
     }
 
     /// Asks for a round at a name: somebody may have changed it at the provider.
@@ -124,7 +140,7 @@ impl Inboxes {
         scope: &Scope,
         began: Instant,
         survey: &Survey,
-        made: impl Iterator<Item = &'a Action>,
+        made: impl Iterator<Item = &'a Action> + Clone,
     ) {
         let (copy, is_whole) = (&survey.copy, *scope == Scope::Zone);
         if !survey.is_verified {
@@ -132,7 +148,8 @@ impl Inboxes {
             return self.reset(copy);
         }
         let is_local = !survey.provider.is_remote();
-        let mut read = expected(survey, made);
+        let mut read = expected(survey, made.clone());
+        self.samples.offer(survey, began, &read, made);
         // A zone of plain records is as dead as any other if no member answers for it.
         if is_whole && is_local && read.is_empty() && survey.has_records {
             let apex = DomainName::apex(&copy.zone);

@@ -13,7 +13,7 @@ use portolan_steering_store::{
     Scope, SteeringError, ZoneCopy, delete_if, keys, put_if, revision_of,
 };
 use portolan_types::{Revision, now_ms};
-use portolan_verify::{Batch, Expected, Findings, Schedule, Servers, Verdict};
+use portolan_verify::{Batch, Endpoint, Expected, Findings, Schedule, Servers, Verdict};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -267,6 +267,13 @@ impl ZoneWatch {
             .parent
             .find_servers(&self.copy.zone, held, is_local, has_services);
         let servers = Arc::new(found.await);
+        // NS records name the members themselves, too.
+        let named = servers.servers.iter().filter(|it| !it.is_delegated);
+        let members = named.map(|server| match server.endpoint {
+            Endpoint::Member(id) => Some(id),
+            _ => None,
+        });
+        self.inbox.known.lock().members = members.collect::<Option<_>>().unwrap_or_default();
         self.servers = Some((Arc::clone(&servers), Instant::now(), has_services));
         servers
     }

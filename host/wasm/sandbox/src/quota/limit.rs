@@ -86,6 +86,20 @@ impl Limit {
         room.max(self.routine.wait(now, self.part(ROUTINE.1)))
     }
 
+    pub(super) fn wait_for_failover(&self, now: Instant, requests: u32) -> Duration {
+        let earlier = requests.saturating_sub(1);
+        match &self.spent {
+            QuotaUsage::Bucket(bucket) => {
+                let beyond = requests.saturating_sub(self.capacity);
+                self.wait_beside(now, earlier) + bucket.spacing.saturating_mul(beyond)
+            }
+            QuotaUsage::Window(_) => {
+                let windows = self.rate.window().saturating_mul(earlier / self.capacity);
+                self.wait_beside(now, earlier % self.capacity) + windows
+            }
+        }
+    }
+
     /// The routine requests that may go at once, if the vendor remembers them for more than a moment.
     pub(super) fn routine_burst(&self) -> Option<u32> {
         (self.rate.seconds.get() > 1).then(|| self.part(ROUTINE.1))

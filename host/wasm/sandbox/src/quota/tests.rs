@@ -85,3 +85,24 @@ async fn prepaid_requests_count_once_and_unused_ones_return() {
     drop(account);
     assert_eq!(quotas.wait_for_routine(1), 2 * SECOND);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_waits_as_long_as_was_foretold() {
+    for (burst, requests) in [(0, 3), (0, 4), (0, 11), (4, 2), (4, 11)] {
+        let rates = [Rate {
+            burst: NonZeroU32::new(burst),
+            ..rate(5, 10)
+        }];
+        let quotas = Arc::<Quotas>::default();
+        let account = quotas.account(Priority::Failover, 0);
+        for _ in 0..2 {
+            account.take(&rates, PATIENCE).await.unwrap();
+            sleep(SECOND).await;
+        }
+        let (foretold, start) = (quotas.wait_for_failover(requests), Instant::now());
+        for _ in 0..requests {
+            account.take(&rates, PATIENCE).await.unwrap();
+        }
+        assert_eq!(start.elapsed(), foretold, "{burst} {requests}");
+    }
+}

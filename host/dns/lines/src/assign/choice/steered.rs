@@ -40,7 +40,8 @@ impl<S: HealthView> Choice<'_, S> {
             owners: owners.unwrap_or_default(),
             by_family: [(self.family, built_in.clone())].into(),
             built_in,
-            is_pinned: self.is_intact(&candidates) && self.is_recent(),
+            is_pinned: self.is_intact(&candidates)
+                && (self.is_recent() || self.by_evacuation(&candidates).is_some()),
         })
     }
 

@@ -6,7 +6,9 @@ use std::net::IpAddr;
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::Stored;
 use portolan_dns::{BindingName, DomainName, Family, LineCode, SiteCode};
-use portolan_lines::{Figures, Health, Intent, PolicyStatus, Service, Site, SiteHealth, SiteState};
+use portolan_lines::{
+    Figures, Health, HealthView as _, Intent, PolicyStatus, Service, Site, SiteHealth, SiteState,
+};
 use portolan_steering_store::{SnapshotHealth, SteeringError};
 use portolan_types::{Revision, now_ms};
 use schemars::JsonSchema;
@@ -31,6 +33,9 @@ pub struct ServiceView {
     pub health: BTreeMap<SiteCode, BTreeMap<Family, FamilyHealth>>,
     /// Which clients get no healthy address, why, and what to do.
     pub trouble: Option<String>,
+    /// Why it is not served where the masters are that it follows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub away_from_data: Option<String>,
     /// The failure or the warnings of its policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy_status: Option<PolicyStatus>,
@@ -71,10 +76,13 @@ impl Services {
         let service = stored.document;
         let owners = self.store.load_owners(&service.name, Stale).await?;
         let provider = self.store.serving(&service.zone, Stale).await?;
-        let lines = owners.map(|it| it.document.lines).unwrap_or_default();
+        let owners = owners.map(|it| it.document).unwrap_or_default();
         let snapshot = self.store.snapshot();
         let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
-        let served_by = lines.into_iter().map(|(line, families)| {
+        let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
+        let followed = service.follow.as_ref();
+        let away_from_data = followed.and_then(|it| it.why_away(health_view.masters(it), &owners));
+        let served_by = owners.lines.into_iter().map(|(line, families)| {
             let families = families.into_iter().map(|(family, owner)| {
                 let listing = sites.iter().filter(|site| service.is_listed(&line, site));
                 let owner = OwnerView {
@@ -91,9 +99,9 @@ impl Services {
             let families = families.collect();
             (line, families)
         });
-        let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
         Ok(ServiceView {
             trouble: snapshot.why_unserved(&service, &sites, &health_view),
+            away_from_data,
             health: health_at_sites(&service, &sites, &health_view),
             policy_status: portolan_policies::status(&snapshot, &service).cloned(),
             figures: portolan_policies::figures(&snapshot, &service, now_ms()),

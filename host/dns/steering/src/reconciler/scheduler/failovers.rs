@@ -65,8 +65,13 @@ impl FailoverDetector {
                 .iter()
                 .any(|(family, owner)| now(*family).is_some_and(|now| now != &**owner))
         });
+        // Its masters may have failed over, which no check here shows.
+        let follows = now
+            .services
+            .get(service)
+            .is_some_and(|it| it.document.follow.is_some());
         // What came before a change that was loaded already is not known.
-        match !is_calm && (has_moved || before.modified >= event.revision) {
+        match (follows || !is_calm) && (has_moved || before.modified >= event.revision) {
             true => Priority::Failover,
             false => Priority::Change,
         }
@@ -134,6 +139,7 @@ fn is_calm(snapshot: &SteeringSnapshot) -> bool {
     let mut sites = snapshot.sites.values();
     intents.all(|intent| matches!(intent, Intent::Auto | Intent::ForcedUp))
         && sites.all(|site| snapshot.dead_uplinks(&site.document).next().is_none())
+        && snapshot.evacuated().is_none()
         && !snapshot.is_down_on_a_line()
         && snapshot
             .verdicts

@@ -1,0 +1,141 @@
+//! The part of a line's choice that comes before the service's own order: the masters that it follows, the site that
+//! takes over in an evacuation, and the return.
+
+use portolan_dns::SiteCode;
+
+use super::{Candidate, Choice, Fitness};
+use crate::evacuation::FormerOwner;
+use crate::health::{Health, HealthView};
+use crate::owners::Owner;
+use crate::policy::Steered;
+use crate::service::Tier;
+use crate::site::{Intent, Site};
+
+impl<'a, S: HealthView> Choice<'a, S> {
+    /// The owner among the sites of the followed masters. None if none of them can serve the line.
+    pub(super) fn by_masters(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
+        let cluster = self.service.follow.as_ref()?;
+        let masters = self.view.masters(cluster)?;
+        // A line goes with masters that move. But it waits for a site that flaps under masters that stay.
+        let have_moved = self
+            .standing()
+            .is_none_or(|it| it.since_ms < masters.since_ms);
+        // The operator's own intent counts here: an evacuated site keeps the line until the masters leave.
+        let is_fit = |site: &Site| match self.fitness_with(site.intent, site) {
+            Some(Fitness::Returning) => have_moved,
+            fitness => fitness == Some(Fitness::Healthy),
+        };
+        let mut there = candidates.to_vec();
+        there.retain(|it| {
+            it.rank.tier != Tier::LastResort && masters.has(it.rank.code) && is_fit(it.site)
+        });
+        let first = there.first()?.rank.code;
+        let why = |_: &[SiteCode]| format!("the masters of {cluster} are at {first}");
+        self.by_evacuation(&there)
+            .or_else(|| Some(self.directed(self.best(&there), why)))
+    }
+
+    /// The owner with the site that takes over from the evacuated one. None if that cannot serve the line.
+    pub(super) fn by_evacuation(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
+        let to = self.successor()?;
+        // Naming a site overrules its wait for a fail-back, but not the wait after a later failure.
+        let (worst, shared) = match self.former() {
+            Some(former) => (Fitness::Healthy, &former.sites),
+            None => (Fitness::Returning, &self.standing()?.sites),
+        };
+        let mut chosen = candidates.to_vec();
+        chosen.retain(|it| match it.rank.code == to {
+            true => it.fitness <= worst,
+            false => {
+                self.service.spread
+                    && it.fitness == Fitness::Healthy
+                    && shared.contains(it.rank.code)
+            }
+        });
+        chosen.sort_by_key(|it| it.rank);
+        let sites = Vec::from_iter(chosen.iter().map(|it| it.rank.code.clone()));
+        sites
+            .contains(to)
+            .then(|| self.directed(sites, |sites| self.why(sites, false)))
+    }
+
+    /// The site that was named to take over, if the evacuated site has or had this line.
+    pub(super) fn successor(&self) -> Option<&'a SiteCode> {
+        let evacuated = self.view.evacuated()?;
+        evacuated
+            .to
+            .as_ref()
+            .filter(|_| self.owns(&evacuated.site) || self.former().is_some())
+    }
+
+    fn directed(&self, sites: Vec<SiteCode>, why: impl FnOnce(&[SiteCode]) -> String) -> Owner {
+        let (since_ms, why) = match self.standing().filter(|it| it.sites == sites) {
+            Some(standing) => (standing.since_ms, standing.why.clone()),
+            None => (self.now_ms, why(&sites)),
+        };
+        Owner {
+            sites,
+            since_ms,
+            why,
+            ..Owner::default()
+        }
+    }
+
+    /// What the line remembers of the present evacuation.
+    fn former(&self) -> Option<&'a FormerOwner> {
+        let former = self.standing()?.before_evacuation.as_deref();
+        former.filter(|it| self.view.is_evacuated(&it.site))
+    }
+
+    /// What the line must remember for the return, once it has this owner.
+    pub(super) fn remembered(&self, owner: &Owner) -> Option<FormerOwner> {
+        let (site, standing) = (&self.view.evacuated()?.site, self.standing()?);
+        let leaves = self.owns(site) && !owner.sites.contains(site);
+        self.former().cloned().or_else(|| {
+            leaves.then(|| FormerOwner {
+                site: site.clone(),
+                sites: standing.sites.clone(),
+                held: standing.held.clone(),
+                by_latency: standing.by_latency,
+                steered: standing.steered.clone(),
+            })
+        })
+    }
+
+    /// The owner from before the evacuation, if its site has returned and works. As an owner, the site waits neither
+    /// for a fail-back nor until it is stable.
+    pub(super) fn restore(&self) -> Option<Owner> {
+        let standing = self.standing()?;
+        let former = standing.before_evacuation.as_ref()?;
+        let works = |site: &Site| match (self.view.intent(site), self.health(site)) {
+            (Intent::ForcedUp, _) | (Intent::Auto, Health::Up) => true,
+            (Intent::Auto, Health::Returning { .. }) => site.code == former.site,
+            _ => false,
+        };
+        let is_fit = |code: &SiteCode| {
+            self.able()
+                .any(|(rank, site)| rank.code == code && works(site))
+        };
+        if self.view.is_evacuated(&former.site) || !is_fit(&former.site) {
+            return None;
+        }
+        let sites = former.sites.iter().filter(|it| self.owns(it) || is_fit(it));
+        // The policy's last advice was given without the site, so a hold time begins.
+        let steered = self.service.policy.as_ref().map(|_| Steered {
+            moved_ms: Some(self.now_ms),
+            ..former.steered.clone().unwrap_or_default()
+        });
+        let mut held = &former.held | &standing.held;
+        held.remove(&former.site);
+        Some(Owner {
+            sites: sites.cloned().collect(),
+            since_ms: self.now_ms,
+            why: format!("{} is back", former.site),
+            left_out: standing.left_out.clone(),
+            held,
+            by_latency: former.by_latency,
+            steered,
+            ..Owner::default()
+        })
+    }
+}

@@ -1,0 +1,112 @@
+//! Services that are served where the masters of a cluster are.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use portolan_dns::{InvalidField, SiteCode};
+use portolan_types::Document;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::owners::{Owner, Owners};
+
+/// The longest name of a namespace or a cluster.
+const MAX_NAME: usize = 128;
+
+/// The cluster whose masters a service follows.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FollowedCluster {
+    /// The namespace of the cluster.
+    pub namespace: String,
+    /// The name of the cluster.
+    pub cluster: String,
+}
+
+impl fmt::Display for FollowedCluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.cluster)
+    }
+}
+
+impl FollowedCluster {
+    pub(crate) fn check(&self) -> Result<(), InvalidField> {
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+        for (at, name) in [
+            ("follow.namespace", &self.namespace),
+            ("follow.cluster", &self.cluster),
+        ] {
+            if !(1..=MAX_NAME).contains(&name.len())
+                || name.starts_with('.')
+                || !name.chars().all(is_plain)
+            {
+                let sentence = format!(
+                    "is not a name; write 1 to {MAX_NAME} letters, digits, `-`, `_` and `.`, and no `.` first"
+                );
+                return Err(InvalidField::new(at, sentence));
+            }
+        }
+        Ok(())
+    }
+
+    /// Which lines of a service that follows this cluster are served away from its masters. None if there are none.
+    pub fn why_away(&self, masters: Option<&MasterSites>, owners: &Owners) -> Option<String> {
+        let Some(masters) = masters.filter(|it| !it.sites.is_empty()) else {
+            return Some(format!(
+                "no master of {self} has a known site, so the usual order decides; create the cluster, and give its nodes a site"
+            ));
+        };
+        let away = owners.each().filter(|(_, _, owner)| !masters.serve(owner));
+        let mut lines = Vec::from_iter(away.map(|(line, ..)| line.as_str()));
+        lines.dedup();
+        let (lines, sites) = (lines.join(", "), masters.names());
+        (!lines.is_empty()).then(|| format!(
+            "the masters of {self} are at {sites}, which is out of service or does not serve {lines}, so the usual order decides"
+        ))
+    }
+}
+
+/// Where the masters of a followed cluster are. Sites are in lower case.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MasterSites {
+    /// The sites with the most masters.
+    pub sites: BTreeSet<String>,
+    /// Since when. Milliseconds since 1970.
+    pub since_ms: u64,
+    /// The other sites that have had the most masters.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former: BTreeSet<String>,
+}
+
+impl Document for MasterSites {}
+
+impl MasterSites {
+    /// The document once the masters are at `sites`. None if `before` says that already.
+    pub fn moved(before: Option<&Self>, sites: &BTreeSet<String>, now_ms: u64) -> Option<Self> {
+        let sites = BTreeSet::from_iter(sites.iter().map(|it| it.to_ascii_lowercase()));
+        before.is_none_or(|it| it.sites != sites).then(|| Self {
+            former: before
+                .map(|it| &(&it.former | &it.sites) - &sites)
+                .unwrap_or_default(),
+            sites,
+            since_ms: now_ms,
+        })
+    }
+
+    /// Whether a site is among them.
+    pub fn has(&self, code: &SiteCode) -> bool {
+        self.sites
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(code.as_str()))
+    }
+
+    /// Whether all sites of a line's owner are among them.
+    pub fn serve(&self, owner: &Owner) -> bool {
+        owner.sites.iter().all(|code| self.has(code))
+    }
+
+    /// The sites, for a sentence.
+    pub fn names(&self) -> String {
+        Vec::from_iter(self.sites.iter().map(String::as_str)).join(", ")
+    }
+}

@@ -1,0 +1,304 @@
+//! The state of all targets, as members see them. The leader asks each member only for what has changed.
+
+use std::collections::{BTreeMap, HashMap};
+
+use imbl::OrdMap;
+use parking_lot::Mutex;
+use portolan_dns::LineCode;
+use portolan_health::{LineVote, TargetState};
+use portolan_lines::targets::TargetId;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
+
+/// The state of one target, as one member sees it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct TargetObservation {
+    #[serde(rename = "sight")]
+    pub(crate) state: TargetState,
+    /// Milliseconds since 1970, by that member's clock.
+    pub(crate) since_ms: u64,
+    /// When it was last seen up, by the same clock. 0 if it never was.
+    #[serde(default)]
+    pub(crate) last_up_ms: u64,
+    /// Why it is not up.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) reason: String,
+    /// What the member says for its line. None if it is on none, or does not judge this target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) vote: Option<LineVote>,
+    /// How long its probes take, smoothed. Only a member on a line reports it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) latency_ms: Option<u32>,
+}
+
+impl TargetObservation {
+    /// What the leader must hear of when it changes.
+    fn news(&self) -> (TargetState, &str, Option<LineVote>, Option<u32>) {
+        (self.state, &self.reason, self.vote, self.latency_ms)
+    }
+}
+
+/// All that one member sees. Cheap to clone.
+pub(crate) type Observations = OrdMap<TargetId, TargetObservation>;
+
+/// Observations in a member's answer.
+type Reported = BTreeMap<TargetId, TargetObservation>;
+
+/// A point in the history of one member's observations.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Cursor {
+    /// Random. It changes when the member starts, and when it forgets a target.
+    epoch: u64,
+    changes: u64,
+}
+
+/// A member's answer.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Report {
+    /// What has changed since the cursor of the question. If that is of another epoch, everything.
+    Changes {
+        cursor: Cursor,
+        changed: Reported,
+        /// The line that the member is on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        line: Option<LineCode>,
+    },
+    /// Everything, between members of which one knows no cursors.
+    All(Reported),
+}
+
+/// All that this member sees.
+pub struct OwnObservations {
+    line: Option<LineCode>,
+    log: Mutex<Log>,
+    /// Notified when a target that was up or down has another state, or another vote.
+    pub(crate) turned: Notify,
+}
+
+struct Log {
+    cursor: Cursor,
+    /// Each with the number of the last change that the leader must hear of.
+    targets: HashMap<TargetId, (u64, TargetObservation)>,
+}
+
+impl Default for OwnObservations {
+    fn default() -> Self {
+        Self::on(None)
+    }
+}
+
+impl OwnObservations {
+    /// No observations yet, of a member on this line.
+    pub(crate) fn on(line: Option<LineCode>) -> Self {
+        let cursor = Cursor {
+            epoch: rand::random(),
+            changes: 0,
+        };
+        Self {
+            line,
+            log: Mutex::new(Log {
+                cursor,
+                targets: HashMap::new(),
+            }),
+            turned: Notify::new(),
+        }
+    }
+
+    /// The answer to [`MemberView::question`].
+    pub(crate) fn report(&self, question: &[u8]) -> Report {
+        let log = self.log.lock();
+        let after = |known: u64| {
+            let changed = log
+                .targets
+                .iter()
+                .filter(|(_, (change, _))| *change > known);
+            changed
+                .map(|(id, (_, seen))| (id.clone(), seen.clone()))
+                .collect()
+        };
+        let cursor = log.cursor;
+        let changed = match serde_json::from_slice::<Option<Cursor>>(question) {
+            Ok(Some(known)) if known == cursor => Reported::new(),
+            Ok(Some(known)) if known.epoch == cursor.epoch => after(known.changes),
+            Ok(_) => after(0),
+            Err(_) => return Report::All(after(0)),
+        };
+        let line = self.line.clone();
+        Report::Changes {
+            cursor,
+            changed,
+            line,
+        }
+    }
+
+    /// The state in which this member sees a target. None before its first probe.
+    pub fn state_of(&self, target: &TargetId) -> Option<TargetState> {
+        self.of(target).map(|seen| seen.state)
+    }
+
+    pub(crate) fn of(&self, target: &TargetId) -> Option<TargetObservation> {
+        Some(self.log.lock().targets.get(target)?.1.clone())
+    }
+
+    pub(crate) fn set(&self, target: &TargetId, now: TargetObservation) {
+        let Log { cursor, targets } = &mut *self.log.lock();
+        match targets.get_mut(target) {
+            Some((_, known)) if known.news() == now.news() => *known = now,
+            known => {
+                // First results wait for the leader's next question. So those of many new targets are collected
+                // and stored together.
+                let before = known.map(|(_, known)| (known.state, known.vote));
+                if before
+                    .is_some_and(|it| it.0 != TargetState::Unknown && it != (now.state, now.vote))
+                {
+                    self.turned.notify_one();
+                }
+                cursor.changes += 1;
+                targets.insert(target.clone(), (cursor.changes, now));
+            }
+        }
+    }
+
+    pub(crate) fn forget(&self, target: &TargetId) {
+        let mut log = self.log.lock();
+        log.targets.remove(target);
+        log.cursor.epoch = rand::random();
+    }
+}
+
+/// What one member has reported so far.
+#[derive(Clone, Default)]
+pub(crate) struct MemberView {
+    cursor: Option<Cursor>,
+    pub(crate) observations: Observations,
+    pub(crate) has_answered: bool,
+    line: Option<LineCode>,
+}
+
+impl MemberView {
+    pub(crate) fn question(&self) -> Vec<u8> {
+        // Plain data, so serde_json cannot fail on it.
+        serde_json::to_vec(&self.cursor).unwrap_or_default()
+    }
+
+    /// Takes in an answer, or its absence. Returns whether a vote may have changed.
+    pub(crate) fn update(&mut self, report: Option<Report>) -> bool {
+        let before = (self.cursor, self.has_answered);
+        self.has_answered = report.is_some();
+        match report {
+            None => {}
+            Some(Report::All(all)) => {
+                (self.cursor, self.observations, self.line) =
+                    (None, all.into_iter().collect(), None);
+                return true;
+            }
+            Some(Report::Changes {
+                cursor,
+                changed,
+                line,
+            }) => {
+                self.line = line;
+                if self
+                    .cursor
+                    .replace(cursor)
+                    .is_none_or(|known| known.epoch != cursor.epoch)
+                {
+                    self.observations.clear();
+                }
+                self.observations.extend(changed);
+            }
+        }
+        before != (self.cursor, self.has_answered)
+    }
+
+    /// Whether nothing is known of the member yet.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.cursor.is_none() && !self.has_answered
+    }
+
+    /// The line that the member was on when it last answered.
+    pub(crate) fn line(&self) -> Option<&LineCode> {
+        self.line.as_ref()
+    }
+
+    /// What the member sees. None if it did not answer the last question: its earlier answers are no votes.
+    pub(crate) fn observations(&self) -> Option<&Observations> {
+        self.has_answered.then_some(&self.observations)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use TargetState::{Down, Unknown, Up};
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    fn see(own: &OwnObservations, target: &str, state: TargetState) {
+        let seen = TargetObservation {
+            state,
+            since_ms: 0,
+            last_up_ms: rand::random(),
+            reason: String::new(),
+            vote: None,
+            latency_ms: None,
+        };
+        own.set(&TargetId(target.to_owned()), seen);
+    }
+
+    /// How many observations were sent, whether a vote may have changed, and all states that are known afterwards.
+    fn ask(own: &OwnObservations, view: &mut MemberView) -> (usize, bool, Vec<TargetState>) {
+        let text = serde_json::to_string(&own.report(&view.question())).unwrap();
+        let has_changed = view.update(serde_json::from_str(&text).unwrap());
+        let states = view.observations().unwrap().values().map(|seen| seen.state);
+        (text.matches("sight").count(), has_changed, states.collect())
+    }
+
+    #[test]
+    fn only_changes_are_sent_and_none_is_missed() {
+        let (own, mut view) = (OwnObservations::default(), MemberView::default());
+        see(&own, "a", Up);
+        see(&own, "b", Up);
+        assert_eq!(ask(&own, &mut view), (2, true, vec![Up, Up]));
+        see(&own, "a", Up);
+        assert_eq!(ask(&own, &mut view), (0, false, vec![Up, Up]));
+        see(&own, "b", Down);
+        assert_eq!(ask(&own, &mut view), (1, true, vec![Up, Down]));
+
+        assert!(view.update(None) && view.observations().is_none());
+        assert_eq!(ask(&own, &mut view), (0, true, vec![Up, Down]));
+        own.forget(&TargetId("a".to_owned()));
+        assert_eq!(ask(&own, &mut view), (1, true, vec![Down]));
+        let restarted = OwnObservations::default();
+        assert_eq!(ask(&restarted, &mut view), (0, true, vec![]));
+    }
+
+    #[test]
+    fn the_leader_is_called_for_a_turn_and_not_for_a_first_result() {
+        let own = OwnObservations::default();
+        let calls = [Unknown, Up, Up, Down, Up].map(|state| {
+            see(&own, "a", state);
+            own.turned.notified().now_or_never().is_some()
+        });
+        assert_eq!(calls, [false, false, false, true, true]);
+    }
+
+    #[test]
+    fn a_member_says_its_line_until_it_restarts_without_one() {
+        let (line, mut view) = (LineCode::parse("CT").ok(), MemberView::default());
+        ask(&OwnObservations::on(line.clone()), &mut view);
+        assert_eq!(view.line(), line.as_ref());
+        assert!(ask(&OwnObservations::default(), &mut view).1 && view.line().is_none());
+    }
+
+    #[test]
+    fn members_without_cursors_ask_and_answer() {
+        let (own, mut view) = (OwnObservations::default(), MemberView::default());
+        see(&own, "a", Down);
+        let text = serde_json::to_string(&own.report(b"")).unwrap();
+        assert_eq!(serde_json::from_str::<Reported>(&text).unwrap().len(), 1);
+        assert!(view.update(serde_json::from_str(&text).unwrap()));
+        assert_eq!(view.observations().unwrap().len(), 1);
+    }
+}

@@ -1,0 +1,118 @@
+//! What a member on a line knows about its own uplink: which other sites it reaches while one fails.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use portolan_health::Elsewhere;
+use portolan_lines::targets::{Target, TargetId};
+use portolan_lines::{Service, Site, checks_at};
+use portolan_steering_store::SteeringSnapshot;
+use portolan_types::MemberId;
+
+/// Targets that answer for one another: if one is reached, the failure of another is not the observer's own.
+type Peers = BTreeMap<TargetId, IpAddr>;
+
+/// This member as an observer of its line.
+#[derive(Default)]
+pub(crate) struct Vantage(Mutex<Known>);
+
+#[derive(Default)]
+struct Known {
+    groups: Vec<Peers>,
+    /// The targets that this member votes on, each with its address and the indexes of its groups.
+    judged: HashMap<TargetId, (IpAddr, Vec<usize>)>,
+    /// When the last probe of a target began, if it succeeded.
+    reached: HashMap<TargetId, Instant>,
+}
+
+impl Vantage {
+    /// Takes in the targets of a snapshot.
+    ///
+    /// A service is compared with itself at other sites, so that a check that this member cannot pass anywhere, for
+    /// want of a certificate say, moves nothing. A site's own check is compared with all checks, except those of last
+    /// resorts: an observer that reaches nothing else must not send its line there. The member's own site
+    /// is left out altogether: it is reached without the uplink, and may be unreachable from behind its router.
+    pub(crate) fn follow(&self, snapshot: &SteeringSnapshot, own: MemberId) {
+        let addresses = snapshot.addresses();
+        let sites = snapshot.sites.values().map(|it| &it.document);
+        let remote: Vec<&Site> = sites.filter(|site| site.member != Some(own)).collect();
+        let checked = |sites: &[&Site], service: Option<&Service>| -> Peers {
+            let targets = sites
+                .iter()
+                .flat_map(|site| checks_at(site, service, &addresses));
+            let servers = targets.filter_map(|target| match target {
+                Target::Server { address, .. } => Some((target.id(), address)),
+                Target::Member(_) => None,
+            });
+            servers.collect()
+        };
+        let services = || snapshot.services.values().map(|it| &it.document);
+        // Many services share their targets.
+        let groups: BTreeSet<Peers> = services().map(|it| checked(&remote, Some(it))).collect();
+        let (mut groups, of_sites) = (Vec::from_iter(groups), checked(&remote, None));
+        let mut judged: HashMap<TargetId, (IpAddr, Vec<usize>)> = HashMap::new();
+        for (index, group) in groups.iter().chain([&of_sites]).enumerate() {
+            for (id, address) in group {
+                let target = judged.entry(id.clone()).or_insert((*address, Vec::new()));
+                target.1.push(index);
+            }
+        }
+        let last_resorts: BTreeSet<_> = services().flat_map(|it| &it.last_resort).collect();
+        let mut regular = remote;
+        regular.retain(|site| !last_resorts.contains(&site.code));
+        let mut all = checked(&regular, None);
+        all.extend(groups.iter().flatten().map(|(id, at)| (id.clone(), *at)));
+        groups.push(all);
+        let mut known = self.0.lock();
+        known.reached.retain(|id, _| judged.contains_key(id));
+        (known.groups, known.judged) = (groups, judged);
+    }
+
+    /// Records the last probe of a target: when it began, if it succeeded. Returns whether this member votes on it.
+    pub(crate) fn record(&self, id: &TargetId, began: Option<Instant>) -> bool {
+        let mut known = self.0.lock();
+        let votes = known.judged.contains_key(id);
+        match began.filter(|_| votes) {
+            Some(began) => known.reached.insert(id.clone(), began),
+            None => known.reached.remove(id),
+        };
+        votes
+    }
+
+    /// Whether a target's peers are reached. Only other addresses of its family count: an uplink can lose IPv6 alone.
+    pub(crate) fn elsewhere(&self, id: &TargetId) -> Elsewhere {
+        let known = self.0.lock();
+        let newest = known.judged.get(id).and_then(|(own, groups)| {
+            let peers = groups.iter().flat_map(|index| &known.groups[*index]);
+            let others = peers.filter(|(_, it)| *it != own && it.is_ipv4() == own.is_ipv4());
+            others.filter_map(|(id, _)| known.reached.get(id)).max()
+        });
+        newest.map_or(Elsewhere::Unreached, |at| Elsewhere::Reached(*at))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{id_of, snapshot};
+    use super::*;
+
+    #[test]
+    fn only_the_same_check_at_another_remote_address_of_the_family_shows_that_the_uplink_works() {
+        let (snapshot, vantage) = (snapshot(), Vantage::default());
+        vantage.follow(&snapshot, 3);
+        let id = |target: &str| id_of(&snapshot, target);
+        let reach = |target: &str| vantage.record(&id(target), Some(Instant::now()));
+        let is_confirmed = |target: &str| vantage.elsewhere(&id(target)) != Elsewhere::Unreached;
+
+        assert!(!reach("tcp :80 at 192.0.2.3"), "its own site");
+        assert!(reach("tcp :80 at 192.0.2.1") && reach("tcp :80 at 2001:db8::2"));
+        assert!(!is_confirmed("icmp at 192.0.2.1"));
+        assert!(reach("tcp :443 at 192.0.2.2"));
+        assert!(is_confirmed("icmp at 192.0.2.1") && !is_confirmed("tcp :80 at 192.0.2.1"));
+        assert!(reach("tcp :80 at 192.0.2.2") && is_confirmed("tcp :80 at 192.0.2.1"));
+        vantage.record(&id("tcp :80 at 192.0.2.2"), None);
+        assert!(!is_confirmed("tcp :80 at 192.0.2.1"));
+    }
+}

@@ -1,0 +1,112 @@
+//! The decision on the lines of one service. It asks for the same health many times, and the id of a target is a digest,
+//! so both are computed once.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use portolan_dns::{Family, LineCode, SiteCode};
+use portolan_lines::targets::{Target, TargetId};
+use portolan_lines::{
+    Advice, EvacuatedSite, FollowedCluster, Health, HealthView, MasterSites, Owners, Service, Site,
+    SiteHealth, assign_with,
+};
+
+use super::SnapshotHealth;
+
+impl SnapshotHealth<'_> {
+    /// The owners of a service's lines from now on.
+    pub fn assign(
+        &self,
+        service: &Service,
+        sites: &[Site],
+        before: &Owners,
+        advice: &Advice,
+    ) -> Owners {
+        let view = ServiceHealth {
+            all: self,
+            ids: RefCell::default(),
+            known: RefCell::default(),
+        };
+        assign_with(service, sites, &view, before, advice, self.now_ms)
+    }
+}
+
+/// A family of a site as a line sees it, or without one as the voters do.
+type FamilyOnLine = (Family, SiteCode, Option<LineCode>);
+
+/// [`SnapshotHealth`] for one service.
+struct ServiceHealth<'a> {
+    all: &'a SnapshotHealth<'a>,
+    ids: RefCell<Vec<(Target, TargetId)>>,
+    known: RefCell<BTreeMap<FamilyOnLine, Health>>,
+}
+
+impl ServiceHealth<'_> {
+    fn of(
+        &self,
+        line: Option<&LineCode>,
+        service: &Service,
+        site: &Site,
+        family: Family,
+    ) -> Health {
+        let line = line.filter(|_| !self.all.snapshot.line_verdicts.is_empty());
+        let health_of = |target: &Target| {
+            let mut ids = self.ids.borrow_mut();
+            let at = ids
+                .iter()
+                .position(|it| it.0 == *target)
+                .unwrap_or_else(|| {
+                    ids.push((target.clone(), target.id()));
+                    ids.len() - 1
+                });
+            self.all
+                .target(line, target, &ids[at].1, site, Some(service))
+        };
+        let key = (family, site.code.clone(), line.cloned());
+        *self.known.borrow_mut().entry(key).or_insert_with(|| {
+            let own = self.all.site_health_on(line, site);
+            SiteHealth::of_family(site, &own.for_service(service, site, family, health_of))
+        })
+    }
+}
+
+impl HealthView for ServiceHealth<'_> {
+    fn health(&self, service: &Service, site: &Site, family: Family) -> Health {
+        self.of(None, service, site, family)
+    }
+
+    fn health_on(&self, line: &LineCode, service: &Service, site: &Site, family: Family) -> Health {
+        self.of(Some(line), service, site, family)
+    }
+
+    fn has_address(&self, site: &Site, family: Family) -> bool {
+        self.all.has_address(site, family)
+    }
+
+    fn addresses(&self, service: &Service, site: &Site, family: Family) -> Vec<(IpAddr, Health)> {
+        self.all.addresses(service, site, family)
+    }
+
+    fn addresses_on(
+        &self,
+        line: &LineCode,
+        service: &Service,
+        site: &Site,
+        family: Family,
+    ) -> Vec<(IpAddr, Health)> {
+        self.all.addresses_on(line, service, site, family)
+    }
+
+    fn latency_ms(&self, line: &LineCode, service: &Service, site: &Site) -> Option<u32> {
+        self.all.latency_ms(line, service, site)
+    }
+
+    fn masters(&self, cluster: &FollowedCluster) -> Option<&MasterSites> {
+        self.all.masters(cluster)
+    }
+
+    fn evacuated(&self) -> Option<&EvacuatedSite> {
+        self.all.evacuated()
+    }
+}

@@ -1,0 +1,158 @@
+//! Confirms that clients get what is desired now: the provider has it, and its name servers answer with it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use portolan_consensus::Consistency::Stale;
+use portolan_dns::{ActionKind, DnsProvider as _, DomainName, RecordKey};
+use portolan_steering_store::{Scope, SteeringError, ZoneCopy};
+use portolan_verify::Verdict;
+use tokio::time::{Instant, sleep};
+
+use super::ZoneVerifier;
+use super::inbox::{ZoneExpectations, expected};
+use crate::planner::Survey;
+
+/// The time between two looks at whether the zone's round has ended.
+const ROUND_POLL: Duration = Duration::from_millis(20);
+/// The time before the provider, or a server, is asked again.
+const RETRY: Duration = Duration::from_millis(500);
+
+/// Whether a record set is of a type that services write.
+pub fn holds_addresses(key: &RecordKey) -> bool {
+    ["A", "AAAA", "CNAME"].iter().any(|it| key.rtype.is(it))
+}
+
+impl ZoneVerifier {
+    /// Waits until a copy answers these names of services as desired, and returns how long clients may still get older
+    /// answers. Where no server can be asked, what is read from the provider counts. No attempt begins after `deadline`,
+    /// but the first. With `force`, record sets that are refused may stay.
+    ///
+    /// # Errors
+    /// [`SteeringError::Unavailable`] with what is still missing, or the provider's.
+    pub async fn confirm(
+        &self,
+        copy: &ZoneCopy,
+        names: &BTreeSet<DomainName>,
+        force: bool,
+        deadline: Instant,
+    ) -> Result<Duration, SteeringError> {
+        let survey = self.read_back(copy, names, force, deadline).await?;
+        let sets = survey.observed.sets.values();
+        let served = sets.filter(|it| names.contains(&it.key.name) && holds_addresses(&it.key));
+        let ttl = Duration::from_secs(served.map(|it| it.data.ttl).max().unwrap_or(0).into());
+        let is_answered =
+            survey.is_verified && self.until_answered(&survey, names, deadline).await?;
+        Ok(if is_answered {
+            ttl
+        } else {
+            ttl + survey.caps.settle
+        })
+    }
+
+    /// Plans anew from the store and the provider, so nothing that an earlier round has seen can pass for the present.
+    async fn read_back(
+        &self,
+        copy: &ZoneCopy,
+        names: &BTreeSet<DomainName>,
+        force: bool,
+        deadline: Instant,
+    ) -> Result<Survey, SteeringError> {
+        // Each name costs a request, and the whole zone often no more.
+        let scope = if names.len() == 1 {
+            Scope::Names(names.clone())
+        } else {
+            Scope::Zone
+        };
+        let is_in_work =
+            |known: &ZoneExpectations| known.unread.keys().any(|it| names.contains(it));
+        loop {
+            sleep(ROUND_POLL).await;
+            if self.inboxes.peek(copy, is_in_work) && Instant::now() < deadline {
+                continue;
+            }
+            let survey = Box::pin(self.planner.survey(copy, scope.clone(), Stale)).await?;
+            match missing(&survey, names, force) {
+                Some(why) => pause(why, deadline).await?,
+                None => return Ok(survey),
+            }
+        }
+    }
+
+    /// Asks until no answer is wrong. Returns whether all could be verified.
+    async fn until_answered(
+        &self,
+        survey: &Survey,
+        names: &BTreeSet<DomainName>,
+        deadline: Instant,
+    ) -> Result<bool, SteeringError> {
+        let (copy, mut all) = (&survey.copy, expected(survey, std::iter::empty()));
+        let mut asked = Vec::from_iter(names.iter().filter_map(|name| all.remove(name)));
+        let held = self.connections.binding_at(copy, Stale).await?;
+        let servers = self
+            .find_servers(&copy.zone, &held, !survey.provider.is_remote(), true)
+            .await;
+        if held.is_mirrored {
+            self.accept_unheld(copy, &servers, &mut asked).await?;
+        }
+        let mut is_verified = true;
+        loop {
+            let mut reports = self.verifier.verify_now(&servers, &asked).await;
+            is_verified &= reports
+                .iter()
+                .flat_map(|it| &it.lines)
+                .all(|it| it.verdict != Verdict::NotVerified);
+            reports.retain(|it| it.verdict == Verdict::Wrong);
+            let Some(first) = reports.first() else {
+                return Ok(is_verified);
+            };
+            let (name, reason) = (&first.name, first.reason.as_deref().unwrap_or_default());
+            pause(
+                format!("{name} is not answered as desired yet: {reason}"),
+                deadline,
+            )
+            .await?;
+            asked.retain(|it| {
+                reports
+                    .binary_search_by_key(&&it.name, |wrong| &wrong.name)
+                    .is_ok()
+            });
+        }
+    }
+}
+
+/// The first record set at these names that the provider does not have as desired.
+fn missing(survey: &Survey, names: &BTreeSet<DomainName>, force: bool) -> Option<String> {
+    let (plan, binding) = (&survey.plan, &survey.origin.binding);
+    let open = plan
+        .actions
+        .iter()
+        .filter(|it| it.kind != ActionKind::None || it.is_waiting());
+    let refused = plan
+        .refused
+        .iter()
+        .filter(|it| !force && survey.observed.sets.contains_key(&it.key));
+    let (key, why) = refused
+        .map(|it| (&it.key, it.reason.as_str()))
+        .chain(
+            survey
+                .permit
+                .pinned
+                .iter()
+                .map(|(key, why)| (key, why.as_str())),
+        )
+        .chain(open.map(|it| (&it.key, "`portolan dns plan` shows the change")))
+        .find(|(key, _)| names.contains(&key.name) && holds_addresses(key))?;
+    Some(format!(
+        "the provider {binding} does not have {key} as desired yet: {why}"
+    ))
+}
+
+/// Waits for the next attempt, or fails with the reason if there is no time for one.
+async fn pause(reason: String, deadline: Instant) -> Result<(), SteeringError> {
+    if Instant::now() + RETRY > deadline {
+        return Err(SteeringError::Unavailable(reason));
+    }
+    sleep(RETRY).await;
+    Ok(())
+}

@@ -1,0 +1,167 @@
+//! Measures how long each provider takes from the start of a round until all name servers answer with its change. One
+//! change of a provider is followed at a time.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use portolan_connections::CopyBinding;
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::{Feature, Space};
+use portolan_dns::{Action, BindingName, DnsProvider as _, DomainName, LineCode, RecordSet};
+use portolan_steering_store::{ProviderDelay, SteeringError, ZoneCopy, keys, put_if, revision_of};
+use portolan_verify::{Expected, Verdict};
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use super::ZoneVerifier;
+use super::confirm::holds_addresses;
+use crate::planner::Survey;
+
+/// The shortest pause before a look is this part of `verify.grace_ms`.
+const GRACE_PARTS: u32 = 200;
+/// Looks are this part of the time so far apart. A delay that differs by no more is not stored again.
+const PRECISION: u32 = 4;
+/// A change that takes longer is a wrong answer, which the zone's watch reports.
+const LONGEST: Duration = Duration::from_secs(600);
+
+/// A change that a round has made.
+struct Sample {
+    copy: ZoneCopy,
+    is_local: bool,
+    expected: Expected,
+    line: LineCode,
+    began: Instant,
+}
+
+/// The changes that are measured.
+#[derive(Default)]
+pub(super) struct Samples {
+    /// None while a task has it.
+    of_bindings: Mutex<HashMap<BindingName, Option<Sample>>>,
+    added: Notify,
+}
+
+impl Samples {
+    /// Takes one of a round's changes at the `names` of services, unless its provider is being measured.
+    pub(super) fn offer<'a>(
+        &self,
+        survey: &Survey,
+        began: Instant,
+        names: &BTreeMap<DomainName, Expected>,
+        made: impl Iterator<Item = &'a Action>,
+    ) {
+        // Answers do not show another TTL or weight.
+        let contents = |set: &'a Option<RecordSet>| set.as_ref().map(|it| it.data.contents());
+        let visible = made.filter(|it| {
+            names.contains_key(&it.key.name)
+                && holds_addresses(&it.key)
+                && it.after.is_some()
+                && contents(&it.before) != contents(&it.after)
+        });
+        // Every server can be asked as a client of `default`.
+        if let Some(Action { key, .. }) = visible.min_by_key(|it| !it.key.line.is_default()) {
+            let sample = Sample {
+                copy: survey.copy.clone(),
+                is_local: !survey.provider.is_remote(),
+                expected: names[&key.name].clone(),
+                line: survey
+                    .nested_lines
+                    .get(&key.line)
+                    .unwrap_or(&key.line)
+                    .clone(),
+                began,
+            };
+            self.of_bindings
+                .lock()
+                .entry(survey.origin.binding.clone())
+                .or_insert(Some(sample));
+            self.added.notify_one();
+        }
+    }
+
+    pub(super) fn clear(&self) {
+        self.of_bindings.lock().clear();
+    }
+}
+
+/// Measures the samples that rounds offer. It never returns.
+pub(crate) async fn measure_delays(parent: &Arc<ZoneVerifier>) {
+    let (samples, mut tasks) = (&parent.inboxes.samples, JoinSet::new());
+    loop {
+        samples.added.notified().await;
+        for (binding, sample) in samples.of_bindings.lock().iter_mut() {
+            let Some(sample) = sample.take() else {
+                continue;
+            };
+            let (parent, binding) = (Arc::clone(parent), binding.clone());
+            tasks.spawn(async move {
+                if let Err(error) = sample.measure(&parent).await {
+                    tracing::debug!(%binding, %error, "delay of the provider not measured");
+                }
+                parent.inboxes.samples.of_bindings.lock().remove(&binding);
+            });
+        }
+        while tasks.try_join_next().is_some() {}
+    }
+}
+
+impl Sample {
+    async fn measure(self, parent: &ZoneVerifier) -> Result<(), SteeringError> {
+        if !parent.store.member.has_feature(Feature::Evacuations) {
+            return Ok(());
+        }
+        let least = Duration::from_millis(parent.verifier.options().grace_ms) / GRACE_PARTS;
+        sleep(least).await;
+        let held = parent.connections.binding_at(&self.copy, Stale).await?;
+        let servers = parent
+            .find_servers(&self.copy.zone, &held, self.is_local, true)
+            .await;
+        while self.began.elapsed() < LONGEST && self.is_desired(parent) {
+            let (took, asked) = (self.began.elapsed(), std::slice::from_ref(&self.expected));
+            let (reports, _) = parent.verifier.verify(&servers, asked, true).await;
+            let lines = reports
+                .iter()
+                .flat_map(|it| &it.lines)
+                .filter(|it| it.line == self.line);
+            match lines.flat_map(|it| &it.answered).map(|it| it.verdict).max() {
+                Some(Verdict::Right) => return store(parent, &held, took).await,
+                Some(_) => sleep(least.max(took / PRECISION)).await,
+                None => break,
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether no later change has replaced it.
+    fn is_desired(&self, parent: &ZoneVerifier) -> bool {
+        parent.inboxes.peek(&self.copy, |known| {
+            known
+                .names
+                .get(&self.expected.name)
+                .is_some_and(|it| it.desired == self.expected.desired)
+        })
+    }
+}
+
+async fn store(
+    parent: &ZoneVerifier,
+    held: &CopyBinding,
+    took: Duration,
+) -> Result<(), SteeringError> {
+    let (key, delay_ms) = (keys::delay(&held.name), took.as_millis() as u64);
+    let before = parent.store.load::<ProviderDelay>(&key, Stale).await?;
+    let before_ms = before.as_ref().map(|it| it.document.delay_ms);
+    if before_ms.is_none_or(|it| it.abs_diff(delay_ms) > it / u64::from(PRECISION)) {
+        let txn = put_if(key, revision_of(&before), &ProviderDelay { delay_ms });
+        let txn = txn.guard(
+            Space::Steering,
+            keys::binding(&held.name),
+            held.stored.modified,
+        );
+        parent.store.commit(txn).await?;
+    }
+    Ok(())
+}

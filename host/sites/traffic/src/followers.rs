@@ -1,0 +1,167 @@
+//! What the services that follow clusters need of them, and where the masters of those clusters are.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::documents::{PutDocument as _, until_settled};
+use portolan_consensus::{Space, Txn};
+use portolan_lines::{
+    Health, HealthView as _, Intent, MasterSites, Service, Site, in_order, service_lines,
+};
+use portolan_site_model::{ClusterName, DataSites, Followers};
+use portolan_steering::{Steering, SteeringError, SteeringStore};
+use portolan_steering_store::{SnapshotHealth, SteeringSnapshot, keys, revision_of};
+use portolan_types::{Revision, now_ms};
+
+/// How many clusters one transaction is about.
+const BATCH: usize = 500;
+
+type AllFollowers = BTreeMap<ClusterName, Followers>;
+
+/// The followers in the last snapshot. They do not depend on the time.
+#[derive(Default)]
+pub(crate) struct FollowerCache(Mutex<(Arc<SteeringSnapshot>, AllFollowers)>);
+
+impl FollowerCache {
+    pub(crate) async fn get(&self, store: &SteeringStore) -> Result<AllFollowers, SteeringError> {
+        let mut snapshot = store.snapshot();
+        // Nothing is loaded yet. Without any followers, all masters would be forgotten.
+        if snapshot.revision == Revision::ZERO {
+            snapshot = Arc::new(store.current_snapshot().await?);
+        }
+        let (known, followers) = &mut *self.0.lock();
+        if !snapshot.has_same_decisions(known) {
+            (*followers, *known) = (all(&snapshot), snapshot);
+        }
+        Ok(followers.clone())
+    }
+}
+
+fn all(snapshot: &SteeringSnapshot) -> AllFollowers {
+    let mut services: BTreeMap<ClusterName, Vec<&Service>> = BTreeMap::new();
+    for service in snapshot.services.values().map(|it| &it.document) {
+        if let Some(cluster) = &service.follow {
+            services
+                .entry(cluster.to_string())
+                .or_default()
+                .push(service);
+        }
+    }
+    let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
+    let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
+    let each = services
+        .into_iter()
+        .map(|(cluster, services)| (cluster, of_cluster(&services, &sites, &health)));
+    each.collect()
+}
+
+/// How well a site suits the followers of a cluster, in lines. The greater one is better.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Suitability {
+    serves: usize,
+    could_serve: usize,
+    /// The sum of its places in the orders of those lines.
+    places: Reverse<usize>,
+}
+
+fn of_cluster(services: &[&Service], sites: &[Site], view: &SnapshotHealth<'_>) -> Followers {
+    let mut suitable: BTreeMap<&str, Suitability> = BTreeMap::new();
+    let mut is_down: BTreeMap<&str, bool> = BTreeMap::new();
+    for service in services {
+        let mut alive = Vec::new();
+        for site in sites.iter().filter(|it| service.is_regular(&it.code)) {
+            let health = health_at(service, site, view);
+            *is_down.entry(site.code.as_str()).or_insert(true) &= health == Health::Down;
+            if health.is_alive() && !view.is_evacuated(&site.code) {
+                alive.push(&site.code);
+            }
+        }
+        let owners = view.snapshot.owners.get(service.name.as_str());
+        for line in service_lines(service, sites) {
+            let owners = owners.and_then(|it| it.document.lines.get(&line));
+            let order = in_order(service, sites, &line, |it| alive.contains(&&it.code));
+            for (place, site) in order.into_iter().enumerate() {
+                let serves =
+                    owners.is_some_and(|all| all.values().any(|it| it.sites.contains(&site.code)));
+                let sum = suitable.entry(site.code.as_str()).or_default();
+                sum.serves += usize::from(serves);
+                sum.could_serve += 1;
+                sum.places.0 += place;
+            }
+        }
+    }
+    let mut best = Vec::from_iter(suitable);
+    best.sort_by_key(|(_, suitability)| Reverse(*suitability));
+    is_down.retain(|_, is_down| *is_down);
+    Followers {
+        sites: best.into_iter().map(|(code, _)| code.to_owned()).collect(),
+        down: is_down.into_keys().map(str::to_owned).collect(),
+    }
+}
+
+/// The health of a service at a site, in the better of its families.
+fn health_at(service: &Service, site: &Site, view: &SnapshotHealth<'_>) -> Health {
+    let families = service.types.iter().map(|it| it.family());
+    let each = families
+        .filter(|it| view.has_address(site, *it))
+        .map(|family| match site.intent {
+            Intent::ForcedUp => Health::Up,
+            Intent::ForcedDown => Health::Down,
+            Intent::Auto | Intent::Draining => view.health(service, site, family),
+        });
+    each.min().unwrap_or(Health::Unknown)
+}
+
+/// Stores where the masters are, and forgets the other clusters.
+pub(crate) async fn store_masters(
+    steering: &Steering,
+    sites: &DataSites,
+) -> Result<(), SteeringError> {
+    let store = &steering.store;
+    while let Some(revision) = until_settled(|| store_batch(store, sites)).await? {
+        store.snapshots.at(revision).await;
+        steering.health.decide_now();
+    }
+    Ok(())
+}
+
+/// None if there was nothing to store.
+async fn store_batch(
+    store: &SteeringStore,
+    sites: &DataSites,
+) -> Result<Option<Revision>, SteeringError> {
+    let (snapshot, mut txn, mut count) = (store.snapshot(), Txn::new(), 0);
+    let gone = snapshot
+        .masters
+        .keys()
+        .filter(|it| !sites.contains_key(*it));
+    for cluster in Vec::from_iter(sites.keys().chain(gone)) {
+        let key = keys::masters(cluster);
+        let stored = store
+            .load_or_copy(&key, snapshot.masters.get(cluster), Stale)
+            .await?;
+        let before = stored.as_ref().map(|it| &it.document);
+        txn = match sites
+            .get(cluster)
+            .map(|now| MasterSites::moved(before, now, now_ms()))
+        {
+            Some(Some(after)) => txn.put_if(Space::Steering, &key, revision_of(&stored), &after),
+            None if before.is_some() => txn
+                .guard(Space::Steering, key.as_str(), revision_of(&stored))
+                .delete(Space::Steering, key),
+            _ => continue,
+        };
+        count += 1;
+        if count == BATCH {
+            break;
+        }
+    }
+    Ok(if count == 0 {
+        None
+    } else {
+        Some(store.commit(txn).await?)
+    })
+}

@@ -1,0 +1,121 @@
+//! What a scenario does to the services, before any provider is considered.
+
+use std::collections::BTreeMap;
+
+use portolan_dns::{Family, LineCode, ServiceName, ZoneName};
+use portolan_lines::Service;
+use portolan_site_model::{Risk, RiskKind};
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Outcome {
+    pub(crate) moves: BTreeMap<MoveKind, Vec<ServiceName>>,
+    pub(crate) risks: Vec<Risk>,
+}
+
+/// What the services have in common whose line moves in the same way.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct MoveKind {
+    pub(crate) zone: ZoneName,
+    pub(crate) line: LineCode,
+    pub(crate) families: Vec<Family>,
+    pub(crate) from: Vec<String>,
+    pub(crate) to: Vec<String>,
+    pub(crate) detection_ms: u64,
+    /// As configured.
+    pub(crate) ttl_seconds: u32,
+}
+
+impl Outcome {
+    pub(super) fn add_move(&mut self, kind: MoveKind, service: &Service) {
+        self.moves
+            .entry(kind)
+            .or_default()
+            .push(service.name.clone());
+    }
+}
+
+/// Why a line would not end up where it should.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Obstacle {
+    NoQuorum,
+    ForcedUp,
+    Unchecked,
+    TooFewVoters,
+    NoSpare,
+    LastResort,
+    NoNode,
+    MastersStay,
+    AwayFromMasters,
+    Unfit,
+}
+
+impl Obstacle {
+    /// The risk for these lines of a service.
+    pub(super) fn risk<'a>(
+        self,
+        service: &Service,
+        site: &str,
+        lines: impl Iterator<Item = &'a LineCode>,
+    ) -> Risk {
+        let (name, lines) = (
+            &service.name,
+            Vec::from_iter(lines.map(LineCode::as_str)).join(", "),
+        );
+        let stays = |why: &str| format!("the service {name} stays at {site} on {lines}: {why}");
+        let (kind, message) = match self {
+            Self::NoQuorum => (
+                RiskKind::Quorum,
+                stays(
+                    "without a quorum only survivor mode moves a line, to a healthy site with a member",
+                ),
+            ),
+            Self::ForcedUp => (
+                RiskKind::Undetected,
+                stays("the site is forced up; resume it"),
+            ),
+            Self::Unchecked => (
+                RiskKind::Undetected,
+                stays("nothing checks it there; give the site or the service a check"),
+            ),
+            Self::TooFewVoters => (
+                RiskKind::Undetected,
+                stays(
+                    "too few of the other voters can run its check; GET /api/v1/dns/checks says why",
+                ),
+            ),
+            Self::NoSpare => (
+                RiskKind::NoSpare,
+                stays(
+                    "no other healthy site can take over; give one the line or a `fallback`, or add a spare",
+                ),
+            ),
+            Self::NoNode => (
+                RiskKind::NoSpare,
+                stays("no node elsewhere takes over; add a replica at another site"),
+            ),
+            Self::MastersStay => (
+                RiskKind::AwayFromData,
+                stays("the masters that it follows stay there; move them, too"),
+            ),
+            Self::LastResort => (
+                RiskKind::NoSpare,
+                format!(
+                    "without {site}, the service {name} has only its last resort on {lines}; let it run at another site"
+                ),
+            ),
+            Self::AwayFromMasters => (
+                RiskKind::AwayFromData,
+                format!(
+                    "the service {name} would be served away from its masters on {lines}; let it run at each site of the cluster"
+                ),
+            ),
+            Self::Unfit => (
+                RiskKind::Unfit,
+                format!(
+                    "the service {name} would not return to {site} on {lines}: it is down or drained there; bring it back first"
+                ),
+            ),
+        };
+        Risk::new(kind, name.as_str(), message)
+    }
+}

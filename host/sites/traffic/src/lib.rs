@@ -1,0 +1,21 @@
+//! The DNS side of moving a site: [`SiteTraffic`] implements the port `Traffic` on top of steering.
+//!
+//! * `sites`: the sites and their lines. `followers`: the services that follow clusters.
+//! * `forecast`: what would happen to the `lines`, to services that point to `nodes`, and at the providers.
+//! * `evacuation`: takes a site out of service, and back. Steering's evaluator then moves the lines.
+//! * `verify`: waits until the name servers answer accordingly. `differences`: compares the result with the forecast.
+
+#![forbid(unsafe_code)]
+
+mod differences;
+mod evacuation;
+mod followers;
+mod forecast;
+mod nodes;
+mod sites;
+#[cfg(test)]
+mod tests;
+mod traffic;
+mod verify;
+
+pub use traffic::SiteTraffic;

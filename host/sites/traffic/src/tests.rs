@@ -1,0 +1,6 @@
+//! Tests of the port as a whole.
+
+mod configuration;
+mod rig;
+mod simulation;
+mod stories;

@@ -1,0 +1,103 @@
+//! The port `Traffic`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use portolan_consensus::documents::DocumentError;
+use portolan_site_model::{
+    ClusterName, DataForecast, DataSites, Followers, LineMove, QuorumForecast, Scenario, Services,
+    SitesError, Traffic, TrafficForecast, TrafficSite,
+};
+use portolan_steering::{ErrorKind, Steering, SteeringError};
+
+use crate::followers::FollowerCache;
+use crate::forecast::TrafficForecaster;
+use crate::{differences, evacuation, followers, sites, verify};
+
+/// DNS steering, as evacuations and forecasts use it.
+pub struct SiteTraffic {
+    steering: Arc<Steering>,
+    forecaster: TrafficForecaster,
+    followers: FollowerCache,
+}
+
+impl SiteTraffic {
+    /// The port on top of this member's steering, which must be running for lines to move.
+    pub fn new(steering: Arc<Steering>) -> Self {
+        Self {
+            forecaster: TrafficForecaster::new(Arc::clone(&steering)),
+            followers: FollowerCache::default(),
+            steering,
+        }
+    }
+}
+
+#[async_trait]
+impl Traffic for SiteTraffic {
+    async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError> {
+        let snapshot = self.steering.store.current_snapshot().await;
+        Ok(sites::all(&snapshot.map_err(sites_error)?))
+    }
+
+    async fn forecast(
+        &self,
+        scenario: &Scenario,
+        quorum: &QuorumForecast,
+        data: &DataForecast,
+        asks_providers: bool,
+    ) -> Result<TrafficForecast, SitesError> {
+        let forecast = self
+            .forecaster
+            .forecast(scenario, quorum, data, asks_providers);
+        forecast.await.map_err(sites_error)
+    }
+
+    async fn move_lines(&self, scenario: &Scenario) -> Result<(), SitesError> {
+        evacuation::move_lines(&self.steering, scenario)
+            .await
+            .map_err(sites_error)
+    }
+
+    async fn verify(
+        &self,
+        scenario: &Scenario,
+        services: Services,
+        force: bool,
+    ) -> Result<Duration, SitesError> {
+        verify::verify(&self.steering, scenario, services, force)
+            .await
+            .map_err(sites_error)
+    }
+
+    async fn differences(&self, expected: &[LineMove]) -> Result<Vec<String>, SitesError> {
+        differences::find(&self.steering, expected)
+            .await
+            .map_err(sites_error)
+    }
+
+    async fn followers(&self) -> Result<BTreeMap<ClusterName, Followers>, SitesError> {
+        self.followers
+            .get(&self.steering.store)
+            .await
+            .map_err(sites_error)
+    }
+
+    async fn follow(&self, sites: &DataSites) -> Result<(), SitesError> {
+        followers::store_masters(&self.steering, sites)
+            .await
+            .map_err(sites_error)
+    }
+}
+
+fn sites_error(error: SteeringError) -> SitesError {
+    match error {
+        SteeringError::Store(error) => error.into(),
+        SteeringError::Document { key, message } => {
+            DocumentError::Unreadable { key, message }.into()
+        }
+        _ if error.kind() == ErrorKind::Unavailable => SitesError::Unavailable(error.to_string()),
+        _ => SitesError::Conflict(error.to_string()),
+    }
+}

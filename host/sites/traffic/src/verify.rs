@@ -1,0 +1,135 @@
+//! Waits until the services that a move touches are answered from their new sites.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use portolan_consensus::Consistency::Stale;
+use portolan_dns::{DomainName, ZoneName};
+use portolan_lines::{Owner, Service, Target};
+use portolan_site_model::{Scenario, Services, SiteChange, is_same_site};
+use portolan_steering::{Steering, SteeringError};
+use portolan_steering_store::SteeringSnapshot;
+use tokio::time::Instant;
+
+use crate::evacuation::{PATIENCE, is_at, settled};
+use crate::forecast::Providers;
+use crate::nodes;
+
+/// How many copies of zones are verified at the same time.
+const COPIES_AT_ONCE: usize = 8;
+
+pub(crate) async fn verify(
+    steering: &Steering,
+    scenario: &Scenario,
+    services: Services,
+    force: bool,
+) -> Result<Duration, SteeringError> {
+    let deadline = Instant::now() + PATIENCE;
+    let snapshot = &settled(steering, &scenario.site, deadline).await?;
+    let without_lines = &Providers::load(steering, snapshot)
+        .await?
+        .zones_without_lines();
+    let selection = Selection {
+        snapshot,
+        scenario,
+        services,
+        force,
+        without_lines,
+    };
+    let mut zones: BTreeMap<&ZoneName, BTreeSet<DomainName>> = BTreeMap::new();
+    for service in Vec::from_iter(snapshot.services.values().map(|it| &it.document)) {
+        let is_touched = match &service.target {
+            Target::Sites(_) => selection.is_touched(service)?,
+            Target::Cluster(_) if services == Services::Independent => false,
+            Target::Cluster(target) => {
+                let all = steering.planner.clusters.placement(target).await;
+                all.iter()
+                    .any(|node| nodes::stands_at(node, &scenario.site))
+            }
+        };
+        if is_touched {
+            zones
+                .entry(&service.zone)
+                .or_default()
+                .extend(service.domain());
+        }
+    }
+    let copies = steering
+        .store
+        .copies(Stale)
+        .await?
+        .select(zones.keys().copied(), None);
+    let each = copies.iter().map(|it| {
+        steering
+            .verifier
+            .confirm(&it.copy, &zones[&it.copy.zone], force, deadline)
+    });
+    let mut ttls = stream::iter(Vec::from_iter(each)).buffer_unordered(COPIES_AT_ONCE);
+    let mut longest = Duration::ZERO;
+    while let Some(ttl) = ttls.next().await {
+        longest = longest.max(ttl?);
+    }
+    Ok(longest)
+}
+
+/// Finds the services of one step among those that run at sites.
+struct Selection<'a> {
+    snapshot: &'a SteeringSnapshot,
+    scenario: &'a Scenario,
+    services: Services,
+    force: bool,
+    without_lines: &'a BTreeSet<ZoneName>,
+}
+
+impl Selection<'_> {
+    /// Whether the answers of a service may have changed. It fails for a line that should have left, and has not.
+    fn is_touched(&self, service: &Service) -> Result<bool, SteeringError> {
+        let (name, site) = (&service.name, self.scenario.site.as_str());
+        let masters = service
+            .follow
+            .as_ref()
+            .and_then(|it| self.snapshot.masters.get(&it.to_string()));
+        let masters = masters.map(|it| &it.document);
+        let has_site = |sites: &BTreeSet<String>| sites.contains(&site.to_ascii_lowercase());
+        let (has_masters, had_masters) = masters.map_or((false, false), |it| {
+            (has_site(&it.sites), has_site(&it.former))
+        });
+
+        let has_lines = !self.without_lines.contains(&service.zone);
+        let owners = self.snapshot.owners.get(name.as_str());
+        let served = || {
+            owners
+                .iter()
+                .flat_map(|it| it.document.each())
+                .filter(|it| has_lines || it.0.is_default())
+        };
+        let here = served().find(|(_, _, owner)| is_at(owner, site));
+        let has_left = |owner: &Owner| {
+            owner
+                .before_evacuation
+                .as_ref()
+                .is_some_and(|it| is_same_site(it.site.as_str(), site))
+        };
+        let is_following = self.services == Services::Following;
+        if self.scenario.change == SiteChange::Return {
+            // Where the masters are tied, the end of the evacuation moves the line, too.
+            let by_masters_alone = has_masters && masters.is_some_and(|it| it.sites.len() == 1);
+            return Ok(if is_following {
+                has_masters
+            } else {
+                here.is_some() && !by_masters_alone
+            });
+        }
+        match here.filter(|_| !self.force && has_masters == is_following) {
+            Some((line, ..)) if has_masters => Err(SteeringError::Unavailable(format!(
+                "the line {line} of the service {name} is still at {site}, with the masters that it follows"
+            ))),
+            Some((line, ..)) => Err(SteeringError::Unavailable(format!(
+                "the line {line} of the service {name} is still at {site}: no other healthy site can serve it"
+            ))),
+            None if is_following => Ok(had_masters),
+            None => Ok(served().any(|(_, _, owner)| has_left(owner))),
+        }
+    }
+}
