@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
+use crate::failover::{FailoverSettings, RoleSwitch};
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
 use crate::link;
@@ -96,6 +97,20 @@ pub trait Engine: Send + Sync {
     async fn take_over(&self, _: &NodeAccess) -> Result<(), NodeError> {
         Ok(())
     }
+
+    /// Has a replica take over from its master without a loss, if their kind of server needs no topology for that.
+    /// It may be called for many shards of a cluster at once.
+    async fn switch_roles(&self, _replica: &NodeAccess, _master: &NodeAccess) -> RoleSwitch {
+        RoleSwitch::default()
+    }
+
+    /// Reads the settings that matter in a failover. Those that the node does not show count as not set.
+    async fn failover_settings(&self, _: &NodeAccess) -> Result<FailoverSettings, NodeError> {
+        Ok(FailoverSettings::default())
+    }
+
+    /// Sends a write to `slot` that changes no data. The error is the one that a client would get.
+    async fn test_write(&self, node: &NodeAccess, slot: u16) -> Result<(), NodeError>;
 
     /// Whether a node would come back from a restart with its topology, but without its migrations.
     async fn persists_topology(&self, _: &NodeAccess) -> Result<bool, NodeError> {

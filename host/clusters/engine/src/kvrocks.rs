@@ -26,9 +26,9 @@ use crate::link::{NodeConnections, command};
 use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
-use crate::risks;
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
+use crate::{risks, write_test};
 
 /// Part of the error of a node that belongs to no cluster. Older servers put `ERR ` in front.
 const NOT_INITIALISED: &str = "The cluster is not initialized";
@@ -111,6 +111,10 @@ impl Engine for Kvrocks {
 
     async fn risks(&self, node: &NodeAccess) -> Result<Vec<String>, NodeError> {
         risks::find(EngineKind::Kvrocks, ClusterMode::Sharded, &self.links, node).await
+    }
+
+    async fn test_write(&self, node: &NodeAccess, slot: u16) -> Result<(), NodeError> {
+        write_test::run(EngineKind::Kvrocks, node, slot).await
     }
 
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {

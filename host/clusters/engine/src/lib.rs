@@ -4,9 +4,9 @@
 //! node. It decides nothing: its caller supplies the desired topology.
 //!
 //! * `names`, `slots`, `keyslot`, `kind`: addresses and ids of nodes, hash slots, kinds of servers.
-//! * `node`, `figures`, `topology`, `forks`, `migration`: the arguments and results of an engine.
+//! * `node`, `figures`, `topology`, `forks`, `failover`, `migration`: the arguments and results of an engine.
 //! * `strays`: finds the writes that only a future replica has.
-//! * `risks`: finds the settings that invite the loss of data.
+//! * `risks`: finds the settings that invite the loss of data. `write_test` tries a write.
 //! * `engine`: the port; `engines` picks the engine for a kind of server.
 //! * `kvrocks`, `redis`: the engines for real servers; `link` holds their connections, `info` reads `INFO`.
 //! * `standalone`: the engine for replica sets of all three; `sentinel` asks a Sentinel about one.
@@ -20,6 +20,7 @@
 mod clusterx;
 mod engine;
 mod engines;
+mod failover;
 mod figures;
 mod forks;
 mod info;
@@ -38,6 +39,7 @@ mod standalone;
 mod strays;
 mod tls;
 mod topology;
+mod write_test;
 
 #[cfg(any(test, feature = "testing"))]
 pub mod suite;
@@ -46,6 +48,7 @@ pub mod twin;
 
 pub use self::engine::Engine;
 pub use self::engines::Engines;
+pub use self::failover::{FailoverSettings, RoleSwitch};
 pub use self::figures::NodeFigures;
 pub use self::forks::{Forks, LogComparison};
 pub use self::keyslot::hash_slot;

@@ -11,6 +11,7 @@ mod migrate;
 mod probe;
 mod promote;
 mod topology;
+mod turns;
 mod view;
 
 use std::time::Duration;
@@ -18,8 +19,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use redis::{FromRedisValue, Pipeline};
 
+use self::turns::Turns;
 use self::view::GossipView;
 use crate::engine::Engine;
+use crate::failover::{FailoverSettings, RoleSwitch};
 use crate::figures::NodeFigures;
 use crate::info::{field, number, without_cluster_mode};
 use crate::kind::{ClusterMode, EngineKind};
@@ -27,9 +30,9 @@ use crate::link::{NodeConnections, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
 use crate::names::NodeId;
 use crate::node::{Inspection, NodeAccess, NodeError, Peer, Probe, SlotStatistics, Statistics};
-use crate::risks;
 use crate::slots::{SLOTS, SlotSet};
 use crate::topology::{Pushed, Topology};
+use crate::{risks, write_test};
 
 /// How long to wait before asking a node again whether something has happened.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
@@ -42,6 +45,7 @@ pub struct Redis {
     pub(crate) links: NodeConnections,
     /// For commands that can take long.
     slow_links: NodeConnections,
+    turns: Turns,
 }
 
 impl Redis {
@@ -50,6 +54,7 @@ impl Redis {
         Self {
             links: NodeConnections::new(client_name),
             slow_links: NodeConnections::patient(client_name, MOVING),
+            turns: Turns::default(),
         }
     }
 
@@ -63,6 +68,11 @@ impl Redis {
 
     async fn execute(&self, node: &NodeAccess, words: &[&str]) -> Result<(), NodeError> {
         self.ask::<redis::Value>(node, words).await.map(drop)
+    }
+
+    pub(crate) async fn min_replicas(&self, node: &NodeAccess) -> Result<u32, NodeError> {
+        let count = self.links.setting(node, "min-replicas-to-write").await?;
+        Ok(count.and_then(|it| it.parse().ok()).unwrap_or(0))
     }
 
     async fn view(&self, node: &NodeAccess) -> Result<GossipView, NodeError> {
@@ -100,6 +110,33 @@ impl Engine for Redis {
 
     async fn risks(&self, node: &NodeAccess) -> Result<Vec<String>, NodeError> {
         risks::find(EngineKind::Redis, ClusterMode::Sharded, &self.links, node).await
+    }
+
+    async fn test_write(&self, node: &NodeAccess, slot: u16) -> Result<(), NodeError> {
+        write_test::run(EngineKind::Redis, node, slot).await
+    }
+
+    async fn failover_settings(&self, node: &NodeAccess) -> Result<FailoverSettings, NodeError> {
+        let get = |name| self.links.setting(node, name);
+        let (min_replicas, node_timeout_ms, abstains, needs_all_slots) = tokio::try_join!(
+            self.min_replicas(node),
+            get("cluster-node-timeout"),
+            get("cluster-replica-no-failover"),
+            get("cluster-require-full-coverage"),
+        )?;
+        Ok(FailoverSettings {
+            min_replicas,
+            node_timeout_ms: node_timeout_ms.and_then(|it| it.parse().ok()).unwrap_or(0),
+            abstains: abstains.as_deref() == Some("yes"),
+            needs_all_slots: needs_all_slots.as_deref() == Some("yes"),
+            cannot_be_fenced: false,
+        })
+    }
+
+    async fn switch_roles(&self, replica: &NodeAccess, master: &NodeAccess) -> RoleSwitch {
+        let mut stall = None;
+        let error = self.switch_in_turn(replica, master, &mut stall).await.err();
+        RoleSwitch { stall, error }
     }
 
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {

@@ -15,6 +15,7 @@ pub use self::mark::{check_identity, tagged_anew};
 use self::session::Change;
 use crate::clusterx::{Applied, Clusterx, PushMode, id_at};
 use crate::engine::Engine;
+use crate::failover::FailoverSettings;
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
 use crate::info::{keyspace, number};
@@ -141,6 +142,21 @@ impl Engine for Standalone {
 
     async fn risks(&self, node: &NodeAccess) -> Result<Vec<String>, NodeError> {
         risks::find(self.kind(), ClusterMode::ReplicaSet, self.links(), node).await
+    }
+
+    async fn test_write(&self, node: &NodeAccess, slot: u16) -> Result<(), NodeError> {
+        self.server().test_write(node, slot).await
+    }
+
+    async fn failover_settings(&self, node: &NodeAccess) -> Result<FailoverSettings, NodeError> {
+        let mut settings = FailoverSettings::default();
+        match self {
+            Self::Kvrocks(_) => {
+                settings.cannot_be_fenced = self.is_writable_as_replica(node).await?
+            }
+            Self::Redis(redis) => settings.min_replicas = redis.min_replicas(node).await?,
+        }
+        Ok(settings)
     }
 
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
+use super::turns::Turn;
 use super::view::GossipView;
 use super::{Redis, stranger};
 use crate::engine::Engine;
@@ -106,24 +107,67 @@ impl Redis {
     async fn hand_over(&self, node: &NodeAccess, old: &NodeAccess) -> Result<Pushed, NodeError> {
         let (ours, theirs) = (self.probe(node).await?, self.probe(old).await);
         // A master that was restarted hands over only after the replica has copied it, with whatever it has left.
-        if !ours.is_linked && !theirs.is_ok_and(|theirs| shares_history(&ours, &theirs)) {
+        let has_restarted = match theirs {
+            Err(NodeError::Loading) => true,
+            theirs => !shares_history(&ours, &theirs?),
+        };
+        if !ours.is_linked && has_restarted {
             return self.force_failover(node).await;
         }
-        match self.pause(old, PAUSE).await {
-            // This user may not pause clients. The master does that by itself for an election.
-            Err(NodeError::Refused(_)) => return self.fail_over(node, &[], HAND_OVER).await,
-            paused => paused?,
+        self.switch_in_turn(node, old, &mut None).await
+    }
+
+    /// Pauses a master, and has its replica take over with all writes. `stall` gets the length of the pause.
+    pub(super) async fn switch_in_turn(
+        &self,
+        node: &NodeAccess,
+        old: &NodeAccess,
+        stall: &mut Option<Duration>,
+    ) -> Result<Pushed, NodeError> {
+        let (view, tries_election) = self.prepare_takeover(node).await?;
+        let id = &view.me().id;
+        let cluster = view.entries.iter().map(|it| &it.id).min().unwrap_or(id);
+        let _alone = self.turns.take(Turn::Replica, id).await;
+        if self.view(node).await?.me().role == Role::Master {
+            return Ok(Pushed::Unchanged);
         }
-        if let Err(error) = self.catches_up(node, old).await {
-            // The pause ends by itself, too.
-            let _ = self.resume(old).await;
-            return Err(error);
-        }
-        let seized = self.force_failover(node).await?;
-        if self.has_role_within(old, Role::Slave, HAND_OVER).await == Ok(true) {
-            let _ = self.resume(old).await;
-        }
-        Ok(seized)
+        let pause = self.turns.take(Turn::Pause, cluster).await;
+        let began = Instant::now();
+        let switched = async {
+            match self.pause(old, PAUSE).await {
+                // This user may not pause clients. The master does that by itself for an election.
+                Err(NodeError::Refused(_)) => {
+                    let _epoch = self.turns.take(Turn::Epoch, cluster).await;
+                    return self.fail_over(node, &[], HAND_OVER).await;
+                }
+                paused => paused?,
+            }
+            let ready = async {
+                self.catches_up(node, old).await?;
+                let epoch = self.turns.take(Turn::Epoch, cluster).await;
+                match began.elapsed() < PAUSE - HAND_OVER {
+                    true => Ok(epoch),
+                    false => Err(NodeError::Refused(
+                        "the pause of its master might have ended before it had taken over".into(),
+                    )),
+                }
+            };
+            let epoch = ready.await;
+            if epoch.is_err() {
+                // The pause ends by itself, too.
+                let _ = self.resume(old).await;
+            }
+            let turns = (pause, epoch?);
+            let seized = self.seize(node, &view, tries_election).await?;
+            drop(turns);
+            if self.has_role_within(old, Role::Slave, HAND_OVER).await == Ok(true) {
+                let _ = self.resume(old).await;
+            }
+            Ok(seized)
+        };
+        let switched = switched.await;
+        *stall = Some(began.elapsed());
+        switched
     }
 
     /// Waits until a replica has all writes of its paused master, or has become the master.
@@ -147,12 +191,31 @@ impl Redis {
 
     /// Makes a replica the master under a new epoch, with or without anybody's consent.
     pub(super) async fn force_failover(&self, node: &NodeAccess) -> Result<Pushed, NodeError> {
-        let server: String = self.ask(node, &["INFO", "server"]).await?;
+        let (before, tries_election) = self.prepare_takeover(node).await?;
+        self.seize(node, &before, tries_election).await
+    }
+
+    /// The view of a replica, and whether it should try an election first.
+    async fn prepare_takeover(&self, node: &NodeAccess) -> Result<(GossipView, bool), NodeError> {
+        let server = self.ask::<String>(node, &["INFO", "server"]);
+        let (server, view) = tokio::try_join!(server, self.view(node))?;
         let major = field(&server, "valkey_version")
             .and_then(|it| it.split('.').next()?.parse::<u32>().ok());
-        let before = self.view(node).await?;
-        let masters = before.entries.iter().filter(|it| !it.slots.is_empty());
-        if major >= Some(9) && masters.count() > 1 {
+        let masters = view
+            .entries
+            .iter()
+            .filter(|it| !it.slots.is_empty())
+            .count();
+        Ok((view, major >= Some(9) && masters > 1))
+    }
+
+    async fn seize(
+        &self,
+        node: &NodeAccess,
+        before: &GossipView,
+        tries_election: bool,
+    ) -> Result<Pushed, NodeError> {
+        if tries_election {
             if let elected @ Ok(_) = self.fail_over(node, &["FORCE"], VOTE).await {
                 return elected;
             }

@@ -40,21 +40,7 @@ impl Twin {
     pub fn write(&self, node: &NodeAddr, key: &str, value: &str) -> Result<(), TwinClientError> {
         let mut network = self.network.lock();
         let node = network.current(node).ok_or(TwinClientError::NoAnswer)?;
-        let slot = serving(node, key)?;
-        if node
-            .run
-            .paused_until
-            .is_some_and(|until| Instant::now() < until)
-        {
-            return Err(TwinClientError::Paused);
-        }
-        let is_closed = node.run.closed.is_some_and(|closed| closed.overlaps(slot));
-        if is_closed {
-            return Err(TwinClientError::TryAgain);
-        }
-        if node.is_full {
-            return Err(TwinClientError::NoSpace);
-        }
+        check_writable(node, hash_slot(key))?;
         node.data.put(key, value);
         Ok(())
     }
@@ -63,7 +49,7 @@ impl Twin {
     pub fn read(&self, node: &NodeAddr, key: &str) -> Result<Option<String>, TwinClientError> {
         let mut network = self.network.lock();
         let node = network.current(node).ok_or(TwinClientError::NoAnswer)?;
-        serving(node, key)?;
+        serving(node, hash_slot(key))?;
         Ok(node.data.get(key))
     }
 
@@ -99,13 +85,32 @@ fn follow<T>(
     Err(TwinClientError::Moved(node))
 }
 
-/// The key's slot, if this node considers itself its owner.
-fn serving(node: &TwinNode, key: &str) -> Result<SlotRange, TwinClientError> {
+pub(super) fn check_writable(node: &TwinNode, slot: u16) -> Result<(), TwinClientError> {
+    let slot = serving(node, slot)?;
+    if node
+        .run
+        .paused_until
+        .is_some_and(|until| Instant::now() < until)
+    {
+        return Err(TwinClientError::Paused);
+    }
+    let is_closed = node.run.closed.is_some_and(|closed| closed.overlaps(slot));
+    if is_closed {
+        return Err(TwinClientError::TryAgain);
+    }
+    if node.is_full {
+        return Err(TwinClientError::NoSpace);
+    }
+    Ok(())
+}
+
+/// The slot, if this node considers itself its owner.
+fn serving(node: &TwinNode, slot: u16) -> Result<SlotRange, TwinClientError> {
     if node.liveness != Liveness::Up || node.busy_until().is_some() {
         return Err(TwinClientError::NoAnswer);
     }
     let membership = node.membership.as_ref().ok_or(TwinClientError::NotServed)?;
-    let slot = SlotRange::single(hash_slot(key)).ok_or(TwinClientError::NotServed)?;
+    let slot = SlotRange::single(slot).ok_or(TwinClientError::NotServed)?;
     if let Some((_, to)) = node.run.sent.iter().find(|(sent, _)| sent.overlaps(slot)) {
         return Err(TwinClientError::Moved(to.clone()));
     }

@@ -7,6 +7,7 @@ use rand::Rng;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Twin;
+use super::client::check_writable;
 use super::network::TwinNetwork;
 use super::node::{Liveness, TwinNode};
 use crate::clusterx::Clusterx;
@@ -98,6 +99,11 @@ impl Engine for Twin {
             }
             released.await;
         }
+    }
+
+    async fn test_write(&self, node: &NodeAccess, slot: u16) -> Result<(), NodeError> {
+        let taken = self.on(node, |node| check_writable(node, slot)).await?;
+        taken.map_err(|error| NodeError::Refused(error.to_string()))
     }
 
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {

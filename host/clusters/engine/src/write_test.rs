@@ -1,0 +1,22 @@
+//! Tries a write that changes nothing.
+
+use crate::keyslot::key_in;
+use crate::kind::EngineKind;
+use crate::link::{NodeConnections, command};
+use crate::node::{NodeAccess, NodeError};
+
+/// The name of these connections in `CLIENT LIST`.
+const CLIENT_NAME: &str = "portolan-write-test";
+
+/// Writes to a key of `slot` that does not exist, in a way that does not create it.
+pub(crate) async fn run(kind: EngineKind, node: &NodeAccess, slot: u16) -> Result<(), NodeError> {
+    let key = key_in(slot);
+    let write = match kind {
+        EngineKind::Kvrocks => command(&["DEL", &key]),
+        // A server without free memory still takes `DEL`.
+        EngineKind::Redis => command(&["SET", &key, "", "XX"]),
+    };
+    // A paused master blocks the connection. On the shared one, it would look dead to all probes.
+    let link = NodeConnections::single(CLIENT_NAME, node).await?;
+    link.ask::<redis::Value>(node, &write).await.map(drop)
+}
