@@ -185,6 +185,9 @@ pub struct Cluster {
     /// The `min-replicas-to-write` that the master of a replica set gets; none while Portolan leaves that alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_replicas: Option<u32>,
+    /// The sites of the services that follow it, the best first. A failover prefers them to the home site.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub preferred_sites: Vec<String>,
 }
 
 impl Document for Cluster {}

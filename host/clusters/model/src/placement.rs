@@ -71,6 +71,14 @@ pub fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> {
     shards.concat()
 }
 
+impl Cluster {
+    /// Whether one of its nodes stands at a site, or waits for the return of one.
+    pub fn has_sites(&self) -> bool {
+        self.nodes()
+            .any(|(_, it)| it.placement.site.is_some() || it.evacuation.is_some())
+    }
+}
+
 impl Shard {
     /// The sites of its nodes.
     pub fn sites(&self) -> BTreeSet<&str> {
@@ -95,7 +103,7 @@ pub fn warnings(cluster: &Cluster) -> impl Iterator<Item = String> {
         let (site, host) = (&first.placement.site, first.addr.host());
         let mut nodes = shard.nodes.iter();
         match site {
-            Some(site) if nodes.clone().all(|it| it.placement.site.as_ref() == Some(site)) => {
+            Some(site) if nodes.clone().all(|it| it.is_at(site)) => {
                 Some(format!("shard {index} has all copies in one place, the site {site}: add a replica elsewhere"))
             }
             // Nodes at different sites may be reached through one host.

@@ -59,11 +59,15 @@ impl<'a> ProbedShard<'a> {
     }
 
     /// Orders replicas with the same data: the least becomes the master.
-    pub fn preference(self, node: &Node, probe: &Probe) -> (bool, u32) {
+    pub fn preference(self, node: &Node, probe: &Probe) -> (usize, bool, u32) {
+        let mut preferred = self.cluster.preferred_sites.iter();
         let home = &self.cluster.settings.home_site;
         let priority = node.placement.priority.or(probe.priority);
         (
-            home.is_some() && node.placement.site != *home,
+            preferred
+                .position(|site| node.is_at(site))
+                .unwrap_or(usize::MAX),
+            home.as_ref().is_some_and(|home| !node.is_at(home)),
             priority.unwrap_or(DEFAULT_PRIORITY),
         )
     }

@@ -3,11 +3,13 @@
 //! * `round` probes the nodes of a cluster. It gathers what `observe` asks them, has `decide` say what to do, stores
 //!   that, and has `repairs` carry it out. `health` is what it remembers from one round to the next, `readings` what
 //!   it leaves to the next leader.
+//! * `forecast` has `decide` answer what the rounds would do if a site were lost.
 //! * `exit_watchers` notice between rounds that a master has ended.
 //! * `migrate`, `rebalance` and `removed` run beside the rounds.
 
 mod decide;
 mod exit_watchers;
+mod forecast;
 mod health;
 mod migrate;
 mod observe;
@@ -30,10 +32,12 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::decide::{
     candidate, complete_handover, given_up, is_barred, note_versions, peers_object,
 };
+pub use self::forecast::SiteLoss;
+pub(crate) use self::health::DataReading;
 use self::migrate::Migrator;
 #[cfg(test)]
 pub(crate) use self::readings::Readings;
-pub(crate) use self::readings::{master_sequence, unchecked};
+pub(crate) use self::readings::{master_sequence, stored_readings, unchecked};
 use self::round::Rounds;
 use crate::keys;
 use crate::model::Cluster;

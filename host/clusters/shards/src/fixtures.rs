@@ -69,6 +69,8 @@ fn what_level_2_has_added_is_not_written_unless_it_is_used() {
         "is_drained",
         "outage",
         "is_kept_from_elections",
+        "evacuation",
+        "preferred_sites",
         "home_site",
         "sentinel_name",
         "replica_max_lag",

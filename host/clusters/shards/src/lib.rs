@@ -28,15 +28,18 @@ mod secrets;
 mod service;
 mod shards;
 mod store;
+mod surveys;
 mod views;
 
 use portolan_cluster_model::{
-    automatic, error, events, keys, migration, model, names, options, placement, probed,
+    automatic, error, evacuation, events, keys, migration, model, names, options, outlook,
+    placement, probed, survey,
 };
 
 pub use automatic::{Automatic, Hours};
-pub use control::Controller;
+pub use control::{Controller, SiteLoss};
 pub use error::{ShardsError, TopologyError};
+pub use evacuation::{EvacuationMark, Relocation};
 pub use events::{Event, EventKind};
 pub use group::{DownVotes, Group};
 pub use keys::CLUSTERS as CLUSTER_PREFIX;
@@ -45,13 +48,14 @@ pub use model::{Cluster, Loss, Node, Outage, Shard, ShardTraits};
 pub use names::{ClusterRef, Name};
 pub use nodes::PushReport;
 pub use options::{ClusterSettings, InvalidLag, MaxLag, ShardsOptions};
+pub use outlook::{Obstacle, ObstacleKind, ShardOutlook, Successor};
 pub use placement::Placement;
 pub use plans::{Explanation, Plan, PlanRequest, PlanState, PlanView, PlannedMove, RejectedMove};
 pub use policy::{NoPolicies, Policies, PolicyFailure};
 pub use portolan_cluster_model::sealed::SEALED;
 pub use portolan_engine::TlsSettings;
 pub use portolan_sandbox::migration::{Budget, Trigger};
-pub use service::NodeDetails;
+pub use service::{ClusterAtSites, HandoverReport, NodeDetails};
 pub use service::{
     ClusterStatus, FailoverRequest, ImportRequest, JobAction, MigrationRequest, NewCluster,
     NewNodes, SentinelSource,

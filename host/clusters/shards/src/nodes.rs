@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use portolan_engine::{
-    ClusterMode, Engine, Engines, NodeAccess, NodeError, NodeId, Peer, SlotRange, Transfer,
-    check_identity,
+    ClusterMode, Engine, Engines, FailoverSettings, NodeAccess, NodeError, NodeId, Peer, SlotRange,
+    Transfer, check_identity,
 };
 use tokio::time::timeout;
 
@@ -25,6 +25,7 @@ use crate::placement;
 use crate::probed::ProbeResult;
 use crate::secrets::NodeSecrets;
 use crate::store::ClusterStore;
+use crate::surveys::LastAnswers;
 
 /// How many nodes a warning names.
 const NAMED: usize = 3;
@@ -37,6 +38,7 @@ pub(crate) struct Nodes {
     pub(crate) secrets: NodeSecrets,
     /// The daemon's options, without the settings of a cluster.
     pub(crate) options: Arc<ShardsOptions>,
+    pub(crate) last_answers: LastAnswers,
 }
 
 impl Nodes {
@@ -46,6 +48,7 @@ impl Nodes {
             store,
             engines,
             options: Arc::new(options),
+            last_answers: LastAnswers::default(),
         }
     }
 
@@ -142,6 +145,35 @@ impl Nodes {
         };
         let peers = self.in_time(cluster, engine.peers(&access));
         peers.await.unwrap_or_default()
+    }
+
+    /// What their operator has set at the nodes that have answered. Both lists are in the order of [`Cluster::nodes`].
+    pub(crate) async fn failover_settings(
+        &self,
+        cluster: &Cluster,
+        seen: &[ProbeResult],
+    ) -> Vec<FailoverSettings> {
+        let asked = cluster
+            .nodes()
+            .zip(seen)
+            .map(|((_, node), seen)| async move {
+                seen.as_ref().ok()?;
+                let (engine, access) = self.reach(cluster, node).ok()?;
+                let mut settings = self
+                    .in_time(cluster, engine.failover_settings(&access))
+                    .await
+                    .ok()?;
+                settings.abstains &= !node.is_kept_from_elections;
+                if cluster.min_replicas.is_some() {
+                    settings.min_replicas = 0;
+                }
+                Some(settings)
+            });
+        join_all(asked)
+            .await
+            .into_iter()
+            .map(Option::unwrap_or_default)
+            .collect()
     }
 
     /// One sentence for each setting of these nodes that invites the loss of data, and for each shard in one place.

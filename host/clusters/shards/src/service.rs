@@ -3,6 +3,7 @@
 mod clusters;
 mod failover;
 mod handover;
+mod handover_batch;
 mod history;
 mod import;
 mod inspection;
@@ -14,16 +15,19 @@ mod node_details;
 mod plans;
 mod replica_sets;
 mod settings;
+mod sites;
 mod status;
 mod tls;
 mod trial;
 
 pub use clusters::{NewCluster, NewNodes};
 pub use failover::FailoverRequest;
+pub use handover_batch::HandoverReport;
 pub use import::ImportRequest;
 pub use migrations::{JobAction, MigrationRequest};
 pub use node_details::NodeDetails;
 pub use replica_sets::SentinelSource;
+pub use sites::ClusterAtSites;
 pub use status::ClusterStatus;
 
 use crate::error::ShardsError;

@@ -71,6 +71,7 @@ impl Cluster {
             mode: ClusterMode::Sharded,
             sealed_tls: None,
             min_replicas: None,
+            preferred_sites: vec![],
         }
     }
 
@@ -107,6 +108,7 @@ impl Cluster {
                             node.is_volatile = old.is_volatile;
                             node.placement = old.placement.clone();
                             node.is_drained = old.is_drained;
+                            node.evacuation = old.evacuation.clone();
                             node.is_kept_from_elections = old.is_kept_from_elections;
                         }
                     }

@@ -4,6 +4,7 @@ use portolan_engine::{NodeAddr, NodeId, Role};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::evacuation::EvacuationMark;
 use crate::placement::Placement;
 
 /// A server in a cluster.
@@ -46,7 +47,7 @@ pub struct Node {
     /// Its site and its priority.
     #[serde(default, skip_serializing_if = "Placement::is_empty")]
     pub placement: Placement,
-    /// Whether an operator has taken it out of service.
+    /// Whether an operator or an evacuation has taken it out of service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_drained: bool,
     /// Why clients should avoid it, as the leader has last seen it.
@@ -55,6 +56,9 @@ pub struct Node {
     /// Whether Portolan, and not its operator, keeps it out of the nodes' own elections.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_kept_from_elections: bool,
+    /// What the evacuation of its site has taken from it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evacuation: Option<EvacuationMark>,
 }
 
 /// Why clients should avoid a node.
@@ -75,6 +79,22 @@ fn first_version() -> u64 {
 }
 
 impl Node {
+    /// Whether it stands at a site. Names of sites are compared without regard to case.
+    pub fn is_at(&self, site: &str) -> bool {
+        self.placement
+            .site
+            .as_ref()
+            .is_some_and(|own| own.eq_ignore_ascii_case(site))
+    }
+
+    /// Drains or resumes it. The return of its site leaves it so.
+    pub fn set_drained(&mut self, is_drained: bool) {
+        self.is_drained = is_drained;
+        if let Some(mark) = &mut self.evacuation {
+            mark.has_drained = false;
+        }
+    }
+
     /// Whether it is a replica that readers may be sent to.
     pub fn serves_reads(&self) -> bool {
         let has_data = self.has_synced && !self.needs_resync;
@@ -116,6 +136,7 @@ impl Node {
             is_drained: false,
             outage: None,
             is_kept_from_elections: false,
+            evacuation: None,
         }
     }
 }

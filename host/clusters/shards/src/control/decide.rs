@@ -30,6 +30,7 @@ use portolan_engine::NodeId;
 pub(crate) use self::data::note_versions;
 pub(crate) use self::failover::{candidate, given_up, is_barred};
 pub(crate) use self::handover::complete_handover;
+pub(super) use self::objection::heard_for_s;
 pub(crate) use self::objection::peers_object;
 pub(super) use self::repair::Repair;
 use super::health::{DataReading, ProbeHistory};
@@ -84,6 +85,8 @@ pub(super) struct RoundPlan {
     pub(super) events: Vec<NewEvent>,
     /// Problems to report once, however many rounds they last.
     pub(super) notices: Vec<NewEvent>,
+    /// Why masters that are down or refuse writes stay, by the index of their shard.
+    pub(super) refusals: Vec<(usize, String)>,
     /// Masters whose process is new, and whose data counts from now on.
     pub(super) trusted: Vec<(NodeId, DataReading)>,
     /// Masters that were restarted, and whose replicas cannot be compared with them yet.
@@ -134,6 +137,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
         cluster: cluster.clone(),
         events: vec![],
         notices: vec![],
+        refusals: vec![],
         trusted: vec![],
         unchecked: vec![],
         undecided: vec![],

@@ -16,7 +16,7 @@ pub(super) const RECHECK: f64 = 0.7;
 
 /// What a node has said about its data.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct DataReading {
+pub(crate) struct DataReading {
     pub(super) sequence: u64,
     pub(super) process: Option<String>,
     pub(super) lineage: Option<Lineage>,

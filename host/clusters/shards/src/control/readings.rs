@@ -44,6 +44,18 @@ impl Readings {
         stored.map(|stored| stored.document).unwrap_or_default()
     }
 
+    fn by_master(&self) -> Vec<(NodeId, DataReading)> {
+        let readings = self.masters.iter().map(|(master, sequence)| {
+            let reading = DataReading {
+                sequence: *sequence,
+                process: self.processes.get(master).cloned(),
+                lineage: self.lineages.get(master).cloned(),
+            };
+            (master.clone(), reading)
+        });
+        readings.collect()
+    }
+
     /// Whether both are of the same processes and histories.
     fn continues(&self, earlier: &Self) -> bool {
         let (ours, theirs) = (self.lineages.values(), earlier.lineages.values());
@@ -73,6 +85,14 @@ impl Readings {
         };
         self.lineages == earlier.lineages && self.masters.iter().all(has_only_pinged)
     }
+}
+
+/// The readings of all masters, as last stored.
+pub(crate) async fn stored_readings(
+    store: &ClusterStore,
+    cluster_ref: &ClusterRef,
+) -> Vec<(NodeId, DataReading)> {
+    Readings::load(store, cluster_ref).await.by_master()
 }
 
 /// A master's sequence number, as last stored.
@@ -120,13 +140,8 @@ impl StoredReadings {
         health: &mut ProbeHistory,
     ) -> Self {
         let readings = Readings::load(store, cluster_ref).await;
-        for (master, sequence) in &readings.masters {
-            let reading = DataReading {
-                sequence: *sequence,
-                process: readings.processes.get(master).cloned(),
-                lineage: readings.lineages.get(master).cloned(),
-            };
-            health.trust(master, reading);
+        for (master, reading) in readings.by_master() {
+            health.trust(&master, reading);
         }
         Self { readings, at: None }
     }

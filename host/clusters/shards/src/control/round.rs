@@ -4,8 +4,8 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_consensus::Worker;
 use portolan_consensus::documents::{LostRace, Stored};
+use portolan_consensus::{Revision, Worker};
 use portolan_engine::NodeId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -24,7 +24,9 @@ use crate::model::{Cluster, Shard};
 use crate::names::ClusterRef;
 use crate::nodes::Nodes;
 use crate::options::ShardsOptions;
+use crate::probed::ProbeResult;
 use crate::store::ClusterStore;
+use crate::surveys::NodeAnswers;
 
 /// Between two rounds, however long they take.
 const LEAST_PAUSE: Duration = Duration::from_millis(1);
@@ -53,6 +55,14 @@ pub(super) struct Rounds<'a> {
     known: Option<Stored<Cluster>>,
     /// The masters that the last round has probed.
     masters: Vec<NodeId>,
+    /// The revision of the cluster at which the settings of its nodes were last read.
+    settings_read_at: Revision,
+}
+
+impl Drop for Rounds<'_> {
+    fn drop(&mut self) {
+        self.nodes.last_answers.forget(self.cluster_ref);
+    }
 }
 
 impl<'a> Rounds<'a> {
@@ -75,6 +85,7 @@ impl<'a> Rounds<'a> {
             count: 0,
             known: None,
             masters: vec![],
+            settings_read_at: Revision::ZERO,
             store,
             nodes,
             cluster_ref,
@@ -192,7 +203,7 @@ impl<'a> Rounds<'a> {
                 || (self.count + stored.created.0).is_multiple_of(COMPARE_EVERY),
             differing: &differing,
         };
-        let mut plan = decide(&inputs);
+        let (mut plan, compares) = (decide(&inputs), inputs.compares);
         let mut result = Ok(());
         if plan.cluster != stored.document || !plan.events.is_empty() {
             match self.commit(&stored, &plan.cluster, &plan.events).await {
@@ -224,6 +235,7 @@ impl<'a> Rounds<'a> {
             self.health.restore_events(events);
             result = result.and(Err(error));
         }
+        self.keep_answers(&probed, observation.seen, compares).await;
         // The next round decides on what the winner has stored.
         result.or_else(|error| {
             if error.is_lost_race() {
@@ -232,6 +244,32 @@ impl<'a> Rounds<'a> {
                 Err(error)
             }
         })
+    }
+
+    /// Keeps the probes of a cluster with sites for forecasts. Its nodes' settings are read again when it has changed,
+    /// and in a round that `compares`.
+    async fn keep_answers(
+        &mut self,
+        probed: &Stored<Cluster>,
+        seen: Vec<ProbeResult>,
+        compares: bool,
+    ) {
+        let (cluster, kept) = (&probed.document, &self.nodes.last_answers);
+        if !cluster.has_sites() {
+            return kept.forget(self.cluster_ref);
+        }
+        let settings = match kept.get(self.cluster_ref) {
+            Some(last) if !compares && self.settings_read_at == probed.modified => {
+                last.settings.clone()
+            }
+            _ => self.nodes.failover_settings(cluster, &seen).await,
+        };
+        self.settings_read_at = probed.modified;
+        let reading = |id: &NodeId| self.health.reading(id).cloned();
+        kept.keep(
+            self.cluster_ref,
+            NodeAnswers::new(cluster, seen, settings, reading),
+        );
     }
 
     /// Stores a decision, after the events that led to it.

@@ -18,7 +18,7 @@ use crate::options::ShardsOptions;
 use crate::shards::Shards;
 
 /// Time for the round trip to a voter in another city, in addition to the probe itself.
-const WAY: Duration = Duration::from_millis(1_000);
+pub(super) const WAY: Duration = Duration::from_millis(1_000);
 /// Votes that have waited for longer are asked for again: the node may be back.
 const FRESH: Duration = Duration::from_millis(100);
 

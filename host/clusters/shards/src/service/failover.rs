@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use portolan_consensus::documents::until_settled;
-use portolan_engine::{NodeId, Peer, Probe, Role};
+use portolan_engine::{NodeAddr, NodeId, Peer, Probe, Role};
 use tokio::time::{Instant, sleep};
 
 use super::PushReport;
@@ -14,6 +14,7 @@ use crate::control::{
 };
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
+use crate::migration::Migrations;
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 use crate::probed::ProbedShard;
@@ -124,7 +125,7 @@ impl Shards {
             replica,
             request,
         };
-        failover.check(&cluster).await?;
+        failover.check(&cluster, &self.store.queue(&cluster_ref).await?.1)?;
         if !shard.shard.is_followed_by(theirs) {
             return Err(failover.not_following());
         }
@@ -180,14 +181,13 @@ impl Shards {
 
 impl Failover<'_> {
     /// An error if something else is happening to the shard.
-    async fn check(self, cluster: &Cluster) -> Result<(), ShardsError> {
+    pub(super) fn check(self, cluster: &Cluster, queue: &Migrations) -> Result<(), ShardsError> {
         let index = self.index;
         if cluster.shard(index)?.handover.is_some() && !self.request.force {
             return Err(ShardsError::Conflict(format!(
                 "shard {index} is changing its master already"
             )));
         }
-        let (_, queue) = self.shards.store.queue(self.cluster_ref).await?;
         let mut jobs = queue.jobs.iter().filter(|job| job.state.is_under_way());
         match jobs.find(|job| job.concerns(cluster, index)) {
             Some(job) if !self.request.force => Err(ShardsError::Conflict(format!(
@@ -204,26 +204,28 @@ impl Failover<'_> {
         self,
         change: impl Fn(&mut Cluster) -> Result<Vec<NewEvent>, ShardsError> + Send + Sync,
     ) -> Result<Cluster, ShardsError> {
+        self.commit_with(&[], change).await
+    }
+
+    /// The same for a change that covers the failovers of `others` in the cluster, too.
+    pub(super) async fn commit_with(
+        self,
+        others: &[Self],
+        change: impl Fn(&mut Cluster) -> Result<Vec<NewEvent>, ShardsError> + Send + Sync,
+    ) -> Result<Cluster, ShardsError> {
         let (store, change) = (&self.shards.store, &change);
         // The leader often updates what is known of the nodes. Such a change is no reason to abort.
         until_settled(|| async move {
             let now = store.cluster(self.cluster_ref).await?;
             let mut after = now.document.clone();
-            let roles = |cluster: &Cluster| {
-                let nodes = cluster
-                    .shards
-                    .get(self.index)
-                    .into_iter()
-                    .flat_map(|it| &it.nodes);
-                nodes
-                    .map(|node| (node.id.clone(), node.addr.clone(), node.role))
-                    .collect::<Vec<_>>()
-            };
-            if roles(&after) != roles(self.cluster) {
-                return Err(self.overtaken());
-            }
             // A migration may have started since the first look. A later start writes the cluster, and wins the race.
-            self.check(&after).await?;
+            let (_, queue) = store.queue(self.cluster_ref).await?;
+            for failover in others.iter().chain([&self]) {
+                if !roles(&after, failover.index).eq(roles(self.cluster, failover.index)) {
+                    return Err(failover.overtaken());
+                }
+                failover.check(&after, &queue)?;
+            }
             for (_, node) in self.cluster.nodes() {
                 after.change_node(&node.id, |now| now.version_ahead = node.version_ahead);
             }
@@ -296,7 +298,10 @@ impl Failover<'_> {
     }
 
     /// Checks that a replica which takes over on its own has done so. If not, the old master stays the master.
-    async fn has_taken_over(self, pushed: PushReport) -> Result<PushReport, ShardsError> {
+    pub(super) async fn has_taken_over(
+        self,
+        pushed: PushReport,
+    ) -> Result<PushReport, ShardsError> {
         let Self { index, replica, .. } = self;
         if !self.cluster.uses_gossip() {
             return Ok(pushed);
@@ -375,6 +380,15 @@ impl Failover<'_> {
             self.replica.addr, self.master.addr
         ))
     }
+}
+
+fn roles(cluster: &Cluster, index: usize) -> impl Iterator<Item = (&NodeId, &NodeAddr, Role)> {
+    let nodes = cluster
+        .shards
+        .get(index)
+        .into_iter()
+        .flat_map(|it| &it.nodes);
+    nodes.map(|node| (&node.id, &node.addr, node.role))
 }
 
 /// The node with the requested id, if it can become the master.

@@ -1,14 +1,14 @@
 //! Manual failover from a master that answers, in Kvrocks and in replica sets: see
 //! [`Handover`](crate::model::Handover).
 
-use portolan_engine::{Arrival, ClusterMode, ClusterState, NodeError, Probe};
+use portolan_engine::{Arrival, ClusterMode, ClusterState, NodeError, Probe, Role};
 use tokio::time::{Instant, sleep};
 
 use super::PushReport;
 use super::failover::{Failover, LOOK_AGAIN};
 use crate::control::complete_handover;
 use crate::error::ShardsError;
-use crate::events::EventKind;
+use crate::events::{EventKind, NewEvent};
 use crate::model::{Cluster, Node};
 
 impl Failover<'_> {
@@ -109,54 +109,20 @@ impl Failover<'_> {
     async fn fence_and_switch(self, before: &Probe) -> Result<Cluster, ShardsError> {
         let Self {
             cluster_ref,
-            index,
             master,
             ..
         } = self;
-        let timeout_ms = u64::try_from(self.request.sync_timeout().as_millis()).unwrap_or(u64::MAX);
         let fenced = self.commit(|cluster| {
-            cluster.begin_handover(index, &self.replica.id, timeout_ms, "as requested".into());
+            self.begin_handover(cluster);
             Ok(vec![])
         });
         let fenced = fenced.await?;
         let waited = self.fence_and_wait(&fenced, before).await;
-        let shard = fenced.shards[index].id;
         let ended = self.shards.store.update(cluster_ref, |cluster| {
-            // The leader may have ended it.
-            let is_open =
-                |at: &usize| cluster.shards[*at].handover == fenced.shards[index].handover;
-            let Some(index) = cluster.index_of(shard).filter(is_open) else {
-                return Ok(vec![]);
-            };
-            let (ours, theirs) = match &waited {
-                Ok(probes) => probes,
-                Err(error) => {
-                    cluster.abort_handover(index);
-                    let text = format!(
-                        "{} gets the slots of shard {index} back: {error}",
-                        master.addr
-                    );
-                    return Ok(vec![(EventKind::FailoverRefused, text)]);
-                }
-            };
-            match complete_handover(cluster, index, ours, theirs) {
-                Some(event) => Ok(vec![event]),
-                None if self.request.force_on_timeout => Self { index, ..self }.promote(
-                    cluster,
-                    theirs.sequence,
-                    Some(Some(ours.sequence)),
-                ),
-                None => {
-                    cluster.abort_handover(index);
-                    Ok(vec![])
-                }
-            }
+            self.end_handover(cluster, &fenced, &waited)
         });
         let after = ended.await?;
-        let now = after
-            .index_of(shard)
-            .and_then(|index| after.shards[index].master());
-        if now.is_some_and(|now| now.id == self.replica.id) {
+        if self.is_stored_in(&after) {
             return Ok(after);
         }
         self.shards
@@ -166,8 +132,62 @@ impl Failover<'_> {
         Err(waited.err().unwrap_or_else(|| self.overtaken()))
     }
 
+    pub(super) fn begin_handover(self, cluster: &mut Cluster) {
+        let timeout_ms = u64::try_from(self.request.sync_timeout().as_millis()).unwrap_or(u64::MAX);
+        cluster.begin_handover(
+            self.index,
+            &self.replica.id,
+            timeout_ms,
+            "as requested".into(),
+        );
+    }
+
+    /// Completes or aborts the handover that `fenced` has begun, by what [`Self::fence_and_wait`] has returned.
+    pub(super) fn end_handover(
+        self,
+        cluster: &mut Cluster,
+        fenced: &Cluster,
+        waited: &Result<(Probe, Probe), ShardsError>,
+    ) -> Result<Vec<NewEvent>, ShardsError> {
+        let Self { index, master, .. } = self;
+        let shard = fenced.shards[index].id;
+        // The leader may have ended it.
+        let is_open = |at: &usize| cluster.shards[*at].handover == fenced.shards[index].handover;
+        let Some(index) = cluster.index_of(shard).filter(is_open) else {
+            return Ok(vec![]);
+        };
+        let (ours, theirs) = match waited {
+            Ok(probes) => probes,
+            Err(error) => {
+                cluster.abort_handover(index);
+                let text = format!(
+                    "{} gets the slots of shard {index} back: {error}",
+                    master.addr
+                );
+                return Ok(vec![(EventKind::FailoverRefused, text)]);
+            }
+        };
+        match complete_handover(cluster, index, ours, theirs) {
+            Some(event) => Ok(vec![event]),
+            None if self.request.force_on_timeout => {
+                Self { index, ..self }.promote(cluster, theirs.sequence, Some(Some(ours.sequence)))
+            }
+            None => {
+                cluster.abort_handover(index);
+                Ok(vec![])
+            }
+        }
+    }
+
+    /// Whether the replica is a master in a cluster.
+    pub(super) fn is_stored_in(self, cluster: &Cluster) -> bool {
+        cluster
+            .nodes()
+            .any(|(_, it)| it.id == self.replica.id && it.role == Role::Master)
+    }
+
     /// Returns the last probes of the master and the replica.
-    async fn fence_and_wait(
+    pub(super) async fn fence_and_wait(
         self,
         fenced: &Cluster,
         before: &Probe,

@@ -55,7 +55,7 @@ impl Shards {
             }
             let event = (!now.is_drained)
                 .then(|| (EventKind::NodeDrained, format!("{} is drained", now.addr)));
-            cluster.change_node(&node.id, |node| node.is_drained = true);
+            cluster.change_node(&node.id, |node| node.set_drained(true));
             cluster.fit_min_replicas(index);
             Ok(Vec::from_iter(event))
         });
@@ -113,7 +113,7 @@ impl Shards {
                     format!("{} is in service again", now.addr),
                 )
             });
-            cluster.change_node(&node.id, |node| node.is_drained = false);
+            cluster.change_node(&node.id, |node| node.set_drained(false));
             Ok(Vec::from_iter(event))
         });
         self.announce(&cluster_ref, &resumed.await?, &node.id).await;

@@ -58,6 +58,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             master.addr, shard.index
         );
         plan.notices.push((EventKind::FailoverRefused, text));
+        plan.refusals.push((shard.index, reason));
     }
 }
 
@@ -138,8 +139,13 @@ fn replace_absent(
 /// site if no node there answers: the voters decide whether that site is lost.
 fn unexplained_outages(inputs: &RoundInputs<'_>, master: &Node) -> (usize, usize) {
     let nodes = || inputs.cluster.nodes().map(|(_, node)| node);
-    let is_beside =
-        |node: &Node| node.placement.site.is_some() && node.placement.site == master.placement.site;
+    let is_beside = |node: &Node| {
+        master
+            .placement
+            .site
+            .as_ref()
+            .is_some_and(|site| node.is_at(site))
+    };
     let is_site_lost = nodes().all(|node| !is_beside(node) || inputs.health.misses(&node.id) > 0);
     let counted = || nodes().filter(|node| !(node.is_drained || is_site_lost && is_beside(node)));
     (

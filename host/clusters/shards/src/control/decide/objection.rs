@@ -53,13 +53,18 @@ pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>)
     ))
 }
 
-/// Whether a replica hears its master, where nodes do not watch one another.
-fn hears_master(replica: &Probe) -> bool {
-    let limit_s = if replica.lineage.is_some() {
+/// For how many whole seconds after their last contact a replica counts as hearing its master.
+pub(in crate::control) fn heard_for_s(replica: &Probe) -> u64 {
+    if replica.lineage.is_some() {
         STREAMING_S
     } else {
         SILENT_S
-    };
+    }
+}
+
+/// Whether a replica hears its master, where nodes do not watch one another.
+fn hears_master(replica: &Probe) -> bool {
+    let limit_s = heard_for_s(replica);
     let is_recent = replica.last_contact_s.is_some_and(|ago_s| ago_s <= limit_s);
     replica.cluster_state != ClusterState::Gossip && replica.is_linked && is_recent
 }

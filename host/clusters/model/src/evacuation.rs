@@ -1,0 +1,239 @@
+//! Decides the next step of a cluster whose nodes leave a site, or return to it.
+//!
+//! A step follows from the stored cluster and fresh probes alone, so any leader can take the next one. What a return
+//! restores is marked at the nodes, and goes with a node that is removed.
+
+use portolan_engine::{NodeId, Role};
+use serde::{Deserialize, Serialize};
+
+use crate::error::ShardsError;
+use crate::events::{EventKind, NewEvent};
+use crate::model::{Cluster, Node};
+use crate::outlook::{ObstacleKind, ShardOutlook};
+use crate::probed::{ProbeResult, ProbedShard};
+use crate::survey::{Survey, failure};
+
+/// What an evacuation has taken from a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EvacuationMark {
+    /// The evacuated site. The node returns with it, even if it is given another site meanwhile.
+    pub site: String,
+    /// Whether it was its shard's master.
+    pub was_master: bool,
+    /// Whether the evacuation, and not an operator, has drained it.
+    pub has_drained: bool,
+}
+
+/// A planned move of masters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Relocation<'a> {
+    /// They leave a site, and its nodes are drained.
+    Evacuate {
+        /// The site.
+        site: &'a str,
+        /// The site that should get them.
+        to: Option<&'a str>,
+    },
+    /// The evacuation of this site is undone.
+    Return(&'a str),
+}
+
+impl Relocation<'_> {
+    /// Whether it may have anything to do in a cluster.
+    pub fn concerns(self, cluster: &Cluster) -> bool {
+        cluster.nodes().any(|(_, node)| match self {
+            Self::Evacuate { site, .. } => node.is_at(site),
+            Self::Return(site) => node.mark_of(site).is_some(),
+        })
+    }
+}
+
+impl Node {
+    /// What the evacuation of `site` has taken from it.
+    pub fn mark_of(&self, site: &str) -> Option<&EvacuationMark> {
+        self.evacuation
+            .as_ref()
+            .filter(|it| it.site.eq_ignore_ascii_case(site))
+    }
+
+    pub(crate) fn awaits_resume(&self, site: &str) -> bool {
+        self.mark_of(site).is_some_and(|it| it.has_drained)
+    }
+
+    /// Whether it should be the master when `site` returns. Its operator may have barred it since.
+    pub(crate) fn awaits_role(&self, site: &str) -> bool {
+        let is_barred =
+            self.is_drained && !self.awaits_resume(site) || self.placement.priority == Some(0);
+        !is_barred && self.mark_of(site).is_some_and(|it| it.was_master)
+    }
+
+    fn mark(&mut self, site: &str) -> &mut EvacuationMark {
+        let mark = self.evacuation.get_or_insert_default();
+        site.clone_into(&mut mark.site);
+        mark
+    }
+}
+
+/// What to do next. A relocation is done when a step has neither successors nor errors.
+#[derive(Debug)]
+pub struct RelocationStep {
+    /// The cluster to store, before anything else is done.
+    pub cluster: Cluster,
+    /// The events to store with it.
+    pub events: Vec<NewEvent>,
+    /// The replicas that take over then.
+    pub successors: Vec<NodeId>,
+    /// Why shards cannot go on, by their index. Waiting does not help with a [`ShardsError::Conflict`].
+    pub errors: Vec<(usize, ShardsError)>,
+}
+
+impl RelocationStep {
+    /// `outlooks` is the forecast of the relocation, from the same survey. With `force`, what cannot move stays.
+    pub fn decide(
+        survey: Survey<'_>,
+        relocation: Relocation<'_>,
+        outlooks: &[ShardOutlook],
+        force: bool,
+    ) -> Self {
+        let mut step = Self {
+            cluster: survey.cluster.clone(),
+            events: vec![],
+            successors: vec![],
+            errors: vec![],
+        };
+        for shard in survey.shards() {
+            let outlook = outlooks.iter().find(|it| it.index == shard.index);
+            let decided = match (outlook.and_then(|it| it.obstacle.as_ref()), relocation) {
+                (Some(obstacle), _) if !force || is_in_doubt(shard) => Err(match obstacle.kind {
+                    ObstacleKind::NoCopy if !force => {
+                        ShardsError::Conflict(obstacle.reason.clone())
+                    }
+                    _ => ShardsError::Unavailable(obstacle.reason.clone()),
+                }),
+                (_, Relocation::Evacuate { site, .. }) => step.leave(survey, shard, site, outlook),
+                (_, Relocation::Return(site)) => step.restore(shard, site),
+            };
+            step.errors
+                .extend(decided.err().map(|error| (shard.index, error)));
+        }
+        step
+    }
+
+    fn leave(
+        &mut self,
+        survey: Survey<'_>,
+        shard: ProbedShard<'_>,
+        site: &str,
+        outlook: Option<&ShardOutlook>,
+    ) -> Result<(), ShardsError> {
+        // A master that stays needs its replicas.
+        let stays = outlook.is_some_and(|it| it.successor.is_none());
+        if stays || !shard.nodes().any(|(node, _)| node.is_at(site)) {
+            return Ok(());
+        }
+        check_settled(shard)?;
+        let is_marked = shard
+            .nodes()
+            .any(|(node, _)| node.mark_of(site).is_some_and(|it| it.was_master));
+        let nodes = self.cluster.shards[shard.index].nodes.iter_mut();
+        let mut has_drained = false;
+        for (node, (_, seen)) in nodes
+            .zip(shard.nodes())
+            .filter(|(node, _)| node.is_at(site))
+        {
+            if node.role == Role::Master && !is_marked {
+                node.mark(site).was_master = true;
+            }
+            if node.role == Role::Slave && !node.is_drained {
+                (node.is_drained, node.mark(site).has_drained) = (true, true);
+                // Otherwise each push would store this for its own node, and race with the others.
+                node.is_kept_from_elections |= survey.cluster.uses_gossip()
+                    && seen.is_ok()
+                    && !survey.settings_of(&node.id).abstains;
+                self.events
+                    .push((EventKind::NodeDrained, format!("{} is drained", node.addr)));
+                has_drained = true;
+            }
+        }
+        if has_drained {
+            self.cluster.fit_min_replicas(shard.index);
+        }
+        match outlook.and_then(|it| it.successor.as_ref()) {
+            Some(successor) => self.hand_over(shard, &successor.node),
+            None => Ok(()),
+        }
+    }
+
+    /// A node that does not answer gets here only with force. It is resumed, and stays a replica.
+    fn restore(&mut self, shard: ProbedShard<'_>, site: &str) -> Result<(), ShardsError> {
+        let mut result = Ok(());
+        for (node, seen) in shard
+            .nodes()
+            .filter(|(node, _)| node.mark_of(site).is_some())
+        {
+            check_settled(shard)?;
+            let is_given_up = failure(seen).is_some();
+            if node.awaits_resume(site) {
+                if !is_given_up && !has_caught_up(shard, node, seen) {
+                    result = Err(ShardsError::Unavailable(format!(
+                        "{} has not caught up with its master yet",
+                        node.addr
+                    )));
+                    continue;
+                }
+                self.cluster
+                    .change_node(&node.id, |node| node.set_drained(false));
+                self.events.push((
+                    EventKind::NodeResumed,
+                    format!("{} is in service again", node.addr),
+                ));
+            }
+            if node.role == Role::Slave && node.awaits_role(site) && !is_given_up {
+                result = result.and(self.hand_over(shard, node));
+            } else {
+                self.cluster
+                    .change_node(&node.id, |node| node.evacuation = None);
+            }
+        }
+        result
+    }
+
+    fn hand_over(&mut self, shard: ProbedShard<'_>, successor: &Node) -> Result<(), ShardsError> {
+        if let Some((master, Err(error))) = shard.master() {
+            return Err(ShardsError::Unavailable(format!(
+                "it waits for the automatic failover: its master {} {error}",
+                master.addr
+            )));
+        }
+        self.successors.push(successor.id.clone());
+        Ok(())
+    }
+}
+
+/// Whether a replica has missed a probe, and the leader has not found it down. Force gives up nothing for that.
+fn is_in_doubt(shard: ProbedShard<'_>) -> bool {
+    shard
+        .replicas()
+        .any(|(node, seen)| node.outage.is_none() && seen.as_ref().is_err_and(|it| it.is_absence()))
+}
+
+/// An error while a change of master is stored and not carried out. The leader's rounds complete it, or take it back.
+fn check_settled(shard: ProbedShard<'_>) -> Result<(), ShardsError> {
+    let is_appointed = matches!(shard.master(), Some((_, Ok(probe))) if probe.role != Role::Master);
+    match is_appointed || shard.shard.is_handing_over() {
+        true => Err(ShardsError::Unavailable("it is changing its master".into())),
+        false => Ok(()),
+    }
+}
+
+fn has_caught_up(shard: ProbedShard<'_>, node: &Node, seen: &ProbeResult) -> bool {
+    // The replica of a dead master gets no further, and may be the one to replace it.
+    let is_orphaned = shard
+        .master()
+        .is_some_and(|(it, seen)| seen.is_err() && it.outage.is_some());
+    let follows = seen
+        .as_ref()
+        .is_ok_and(|it| it.is_linked && shard.shard.is_followed_by(it));
+    let has_data = node.has_synced && !node.needs_resync && node.outage.is_none();
+    node.role == Role::Master || is_orphaned || follows && has_data
+}

@@ -1,0 +1,186 @@
+//! Chooses the successors in planned moves. A forecast and the move itself both ask here.
+//!
+//! Sequence numbers do not rank replicas: all that keep up end with the same data. So the choice is the same under any
+//! load.
+
+use std::collections::BTreeSet;
+
+use portolan_engine::{FailoverSettings, NodeError, NodeId, Probe, Role};
+
+use crate::model::{Cluster, Node};
+use crate::outlook::{Obstacle, ObstacleKind, ShardOutlook, Successor};
+use crate::probed::{ProbeResult, ProbedShard};
+
+/// A cluster, and what its nodes have said. Both lists are in the order of [`Cluster::nodes`].
+#[derive(Clone, Copy)]
+pub struct Survey<'a> {
+    /// The cluster.
+    pub cluster: &'a Cluster,
+    /// The probes.
+    pub seen: &'a [ProbeResult],
+    /// What their operator has set at the nodes, without what Portolan has set.
+    pub settings: &'a [FailoverSettings],
+}
+
+impl<'a> Survey<'a> {
+    /// The shards with their probes.
+    pub fn shards(self) -> impl Iterator<Item = ProbedShard<'a>> {
+        self.cluster.probed(self.seen)
+    }
+
+    /// The settings of a node.
+    pub fn settings_of(self, id: &NodeId) -> FailoverSettings {
+        let mut all = self.cluster.nodes().zip(self.settings);
+        all.find(|((_, node), _)| node.id == *id)
+            .map(|(_, it)| *it)
+            .unwrap_or_default()
+    }
+
+    /// The shards whose master is at `site` and answers, as they leave it: for the site `to`, if possible.
+    pub fn leaving(self, site: &str, to: Option<&str>) -> Vec<ShardOutlook> {
+        let leaving = self.shards().filter_map(|shard| {
+            let (master, _) = shard.master().filter(|(it, seen)| it.is_at(site) && seen.is_ok())?;
+            let is_astray = |node: &Node| to.is_some_and(|to| !node.is_at(to));
+            let successor = self.successor(shard, |it| (!it.is_at(site)).then(|| usize::from(is_astray(it))));
+            let obstacle = match &successor {
+                None => Some(self.why_it_stays(shard, master, site)),
+                Some(successor) => to.filter(|_| is_astray(&successor.node)).map(|to| {
+                    let reason = format!(
+                        "it has no replica at the site {to} that can take over: add one, or use force to have {} take over",
+                        successor.node.addr
+                    );
+                    Obstacle::new(ObstacleKind::Unfit, reason)
+                }),
+            };
+            Some(ShardOutlook { index: shard.index, successor, obstacle })
+        });
+        leaving.collect()
+    }
+
+    /// The shards that get their master back when `site` returns, or have a node there that cannot return.
+    pub fn returning(self, site: &str) -> Vec<ShardOutlook> {
+        let returning = self.shards().filter_map(|shard| {
+            let mut replicas = shard.replicas().filter(|(_, seen)| failure(seen).is_none());
+            let former = replicas.find(|(node, _)| node.awaits_role(site));
+            let successor = former.map(|(node, seen)| {
+                planned(shard, node, seen.as_ref().map_or(0, |it| it.sequence))
+            });
+            let mut awaited = shard
+                .nodes()
+                .filter(|(it, _)| it.awaits_role(site) || it.awaits_resume(site));
+            let obstacle = awaited.find_map(|(node, seen)| {
+                let reason = format!(
+                    "{} cannot return; start it, or remove it from its shard: it {}",
+                    node.addr,
+                    failure(seen)?
+                );
+                Some(Obstacle::new(ObstacleKind::Unfit, reason))
+            });
+            (successor.is_some() || obstacle.is_some()).then_some(ShardOutlook {
+                index: shard.index,
+                successor,
+                obstacle,
+            })
+        });
+        returning.collect()
+    }
+
+    /// The successors of the masters that answer at the sites `from`. Each is at the first of `to` that has one.
+    pub fn joining(self, from: &BTreeSet<String>, to: &[String]) -> Vec<NodeId> {
+        let joining = self.shards().filter_map(|shard| {
+            shard
+                .master()
+                .filter(|(it, seen)| seen.is_ok() && from.iter().any(|site| it.is_at(site)))?;
+            self.successor(shard, |node| to.iter().position(|site| node.is_at(site)))
+        });
+        joining.map(|successor| successor.node.id).collect()
+    }
+
+    /// The fit replica with the least `rank`, and among those the first that a failover prefers.
+    fn successor(
+        self,
+        shard: ProbedShard<'_>,
+        rank: impl Fn(&Node) -> Option<usize>,
+    ) -> Option<Successor> {
+        if self.settings_of(&shard.shard.master()?.id).cannot_be_fenced {
+            return None;
+        }
+        let fit = shard.replicas().filter_map(|(node, seen)| {
+            Some((rank(node)?, node, self.check_fit(shard, node, seen).ok()?))
+        });
+        let (_, node, probe) =
+            fit.min_by_key(|(rank, node, probe)| (*rank, shard.preference(node, probe)))?;
+        Some(planned(shard, node, probe.sequence))
+    }
+
+    fn why_it_stays(self, shard: ProbedShard<'_>, master: &Node, site: &str) -> Obstacle {
+        let Some((node, seen)) = shard.replicas().find(|(node, _)| !node.is_at(site)) else {
+            return Obstacle::no_copy(site);
+        };
+        let reason = match self.check_fit(shard, node, seen) {
+            Err(reason) => format!("no replica at another site can take over: {reason}"),
+            Ok(_) => format!(
+                "{} cannot hand over without a loss: give it `slave-read-only yes`",
+                master.addr
+            ),
+        };
+        Obstacle::new(ObstacleKind::NoFailover, reason)
+    }
+
+    /// A replica that has just lost its link is fit until the leader finds it behind: the move waits for it.
+    fn check_fit<'p>(
+        self,
+        shard: ProbedShard<'_>,
+        node: &Node,
+        seen: &'p ProbeResult,
+    ) -> Result<&'p Probe, String> {
+        let addr = &node.addr;
+        let probe = seen.as_ref().map_err(|error| format!("{addr} {error}"))?;
+        let limit = self
+            .cluster
+            .settings
+            .replica_max_lag
+            .unwrap_or_default()
+            .of(self.cluster.engine);
+        let is_near = limit.is_none_or(|limit| lag(shard, probe.sequence) <= limit / 2);
+        if node.is_barred() {
+            Err(format!(
+                "{addr} is drained or has the priority 0: resume it, or give it another priority"
+            ))
+        } else if probe.is_barred || self.settings_of(&node.id).abstains {
+            Err(format!(
+                "{addr} has the priority 0 or `cluster-replica-no-failover`"
+            ))
+        } else if node.needs_resync {
+            Err(format!("node {addr} has to be resynchronised"))
+        } else if node.outage.is_some() && !(probe.is_linked && is_near) {
+            Err(format!("{addr} does not keep up with its master"))
+        } else if let (Role::Slave, Some(refusal)) = (probe.role, &probe.write_refusal) {
+            Err(format!("{addr} would refuse writes: {}", refusal.reason))
+        } else {
+            Ok(probe)
+        }
+    }
+}
+
+/// The error of a probe, unless it ends by itself.
+pub(crate) fn failure(seen: &ProbeResult) -> Option<&NodeError> {
+    seen.as_ref()
+        .err()
+        .filter(|error| **error != NodeError::Loading)
+}
+
+fn lag(shard: ProbedShard<'_>, sequence: u64) -> u64 {
+    match shard.master() {
+        Some((_, Ok(master))) => master.sequence.saturating_sub(sequence),
+        _ => 0,
+    }
+}
+
+fn planned(shard: ProbedShard<'_>, node: &Node, sequence: u64) -> Successor {
+    Successor {
+        node: node.clone(),
+        lag: lag(shard, sequence),
+        detection_ms: 0,
+    }
+}

@@ -1,0 +1,417 @@
+//! What the rounds would do if a site were lost now.
+//!
+//! [`decide`] gets the last probes, changed as the loss would change them, round after round until it has nothing more
+//! to store. Only what the nodes do by themselves is modelled here: their elections, and when they refuse writes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use portolan_engine::{ClusterState, NodeError, NodeId, Role};
+use tokio::time::Instant;
+
+use super::decide::{Repair, RoundInputs, candidate, decide, heard_for_s};
+use super::health::{DataReading, ProbeHistory, RECHECK};
+use super::observe::{Evidence, RoundProbes};
+use super::votes::WAY;
+use crate::group::DownVotes;
+use crate::migration::Job;
+use crate::model::{Cluster, Node, Shard};
+use crate::options::ShardsOptions;
+use crate::outlook::{Obstacle, ObstacleKind, ShardOutlook, Successor};
+use crate::probed::{ProbeResult, ProbedShard};
+use crate::survey::Survey;
+
+/// More probes before a failover change its time, and not its outcome.
+const MAX_FAILOVER_AFTER: u32 = 3;
+/// A failover settles within half as many rounds. A master elsewhere that refuses writes may never.
+const MAX_ROUNDS: u32 = 12;
+
+/// The loss of a site with all its nodes and members.
+#[derive(Debug, Clone, Copy)]
+pub struct SiteLoss<'a> {
+    /// The site.
+    pub site: &'a str,
+    /// The voters that are left, all of which miss its nodes.
+    pub votes: DownVotes,
+    /// How long the group has no leader.
+    pub election: Duration,
+}
+
+impl SiteLoss<'_> {
+    /// The shards that lose their master, or take no writes afterwards. `readings` are those of silent masters.
+    pub(crate) fn forecast(
+        self,
+        before: Survey<'_>,
+        readings: &[(NodeId, DataReading)],
+        moving: &[Job],
+        options: &ShardsOptions,
+    ) -> Vec<ShardOutlook> {
+        let mut aftermath = Aftermath::new(self, before, readings, options);
+        if self.votes.is_majority() {
+            aftermath.run_rounds(moving);
+        }
+        aftermath.hold_elections();
+        let cluster_down = aftermath.why_cluster_is_down();
+        let shards = before
+            .shards()
+            .zip(aftermath.cluster.probed(&aftermath.seen));
+        shards
+            .filter_map(|(was, is)| aftermath.outlook(was, is, cluster_down))
+            .collect()
+    }
+
+    fn takes_master_of(self, shard: &Shard) -> bool {
+        shard.master().is_some_and(|it| it.is_at(self.site))
+    }
+}
+
+/// A cluster after the loss.
+struct Aftermath<'a> {
+    loss: SiteLoss<'a>,
+    before: Survey<'a>,
+    options: &'a ShardsOptions,
+    cluster: Cluster,
+    seen: Vec<ProbeResult>,
+    health: ProbeHistory,
+    now: Instant,
+    /// Those of the last round.
+    refusals: Vec<(usize, String)>,
+}
+
+impl<'a> Aftermath<'a> {
+    fn new(
+        loss: SiteLoss<'a>,
+        before: Survey<'a>,
+        readings: &[(NodeId, DataReading)],
+        options: &'a ShardsOptions,
+    ) -> Self {
+        let (cluster, now) = (before.cluster, Instant::now());
+        let mut health = ProbeHistory::new(now);
+        for (master, reading) in readings {
+            health.trust(master, reading.clone());
+        }
+        let mut seen = before.seen.to_vec();
+        for (((index, node), seen), settings) in cluster.nodes().zip(&mut seen).zip(before.settings)
+        {
+            if let Ok(probe) = seen {
+                health.trust(&node.id, DataReading::from(&*probe));
+                probe.is_linked &= !loss.takes_master_of(&cluster.shards[index]);
+                probe.is_barred |= settings.abstains;
+            }
+            if node.is_at(loss.site) {
+                *seen = Err(NodeError::Unreachable(String::new()));
+            }
+        }
+        Self {
+            loss,
+            before,
+            options,
+            cluster: cluster.clone(),
+            seen,
+            health,
+            now,
+            refusals: vec![],
+        }
+    }
+
+    fn run_rounds(&mut self, moving: &[Job]) {
+        let options = ShardsOptions {
+            failover_after: self.options.failover_after.min(MAX_FAILOVER_AFTER),
+            ..self.options.clone()
+        };
+        for round in 1..=MAX_ROUNDS {
+            if !self.round(&options, moving) && round >= options.failover_after {
+                return;
+            }
+        }
+    }
+
+    /// Returns whether the cluster or a node has changed.
+    fn round(&mut self, options: &ShardsOptions, moving: &[Job]) -> bool {
+        self.now += options.probe_interval();
+        self.health
+            .record_probes(&self.cluster, &self.seen, |_| false, options, self.now);
+        let evidence = self.cluster.shards.iter().map(|shard| Evidence {
+            votes: shard
+                .master()
+                .filter(|it| self.health.is_down(&it.id))
+                .map(|_| self.loss.votes),
+            // Objections that end by themselves are not waited for.
+            has_ended: self.loss.takes_master_of(shard),
+            ..Evidence::default()
+        });
+        let observation = RoundProbes {
+            evidence: evidence.collect(),
+            seen: std::mem::take(&mut self.seen),
+            moving: moving.to_vec(),
+            is_settled: true,
+            ..RoundProbes::default()
+        };
+        let plan = decide(&RoundInputs {
+            cluster: &self.cluster,
+            observation: &observation,
+            health: &self.health,
+            options,
+            is_upgraded: true,
+            compares: false,
+            differing: &[],
+        });
+        let mut has_changed = plan.cluster != self.cluster;
+        (self.cluster, self.seen, self.refusals) = (plan.cluster, observation.seen, plan.refusals);
+        for (node, repair) in plan.repairs {
+            if matches!(repair, Repair::Push(_))
+                && !self.health.was_pushed(&node.id, self.cluster.version)
+            {
+                self.push(&node);
+                has_changed = true;
+            }
+        }
+        has_changed
+    }
+
+    /// Has a node answer as it does with the current topology.
+    fn push(&mut self, node: &Node) {
+        let cluster = &self.cluster;
+        self.health.record_push(&node.id, cluster.version);
+        let mut all = cluster.nodes().zip(&mut self.seen);
+        let Some(((index, _), Ok(probe))) = all.find(|((_, it), _)| it.id == node.id) else {
+            return;
+        };
+        let shard = &cluster.shards[index];
+        let master = shard.master().filter(|_| node.role == Role::Slave);
+        probe.role = node.role;
+        probe.follows = master
+            .filter(|_| !cluster.mode.is_sharded())
+            .map(|it| it.addr.clone());
+        probe.is_linked = master.is_some() && !self.loss.takes_master_of(shard);
+        if probe.cluster_state != ClusterState::Gossip {
+            probe.cluster_state = ClusterState::At(cluster.version);
+        }
+    }
+
+    /// How many masters have slots, and how many of them answer.
+    fn masters(&self) -> (usize, usize) {
+        let serving = || {
+            self.cluster
+                .probed(&self.seen)
+                .filter(|it| !it.shard.slots.is_empty())
+        };
+        (
+            serving().count(),
+            serving()
+                .filter(|it| matches!(it.master(), Some((_, Ok(_)))))
+                .count(),
+        )
+    }
+
+    /// A majority of the masters of Redis or Valkey replaces the others, whatever Portolan decides.
+    fn hold_elections(&mut self) {
+        let (all, alive) = self.masters();
+        if !self.cluster.uses_gossip() || alive <= all / 2 {
+            return;
+        }
+        let orphans = self
+            .cluster
+            .probed(&self.seen)
+            .filter(|it| self.loss.takes_master_of(it.shard) && !it.shard.slots.is_empty());
+        let elected = orphans.filter_map(|shard| {
+            let (node, _) = candidate(shard, &BTreeMap::new(), None).ok()?;
+            Some((shard.index, node.id.clone()))
+        });
+        for (index, id) in elected.collect::<Vec<_>>() {
+            // It fails only for a node of another shard.
+            let _ = self.cluster.promote(index, &id, None);
+        }
+    }
+
+    /// Why the masters that are left answer `CLUSTERDOWN`.
+    fn why_cluster_is_down(&self) -> Option<&'static str> {
+        let (all, alive) = self.masters();
+        let mut shards = self.cluster.shards.iter();
+        if !self.cluster.uses_gossip() || !shards.any(|it| self.loss.takes_master_of(it)) {
+            None
+        } else if alive <= all / 2 {
+            Some("the cluster would be left without a majority of its masters")
+        } else {
+            let needs_all = self.before.settings.iter().any(|it| it.needs_all_slots);
+            (needs_all && alive < all).then_some(
+                "another shard would have no master, and `cluster-require-full-coverage` is on",
+            )
+        }
+    }
+
+    fn outlook(
+        &self,
+        was: ProbedShard<'_>,
+        is: ProbedShard<'_>,
+        cluster_down: Option<&str>,
+    ) -> Option<ShardOutlook> {
+        let (index, (master, seen)) = (is.index, is.master()?);
+        if master.is_at(self.loss.site) {
+            return Some(ShardOutlook {
+                index,
+                successor: None,
+                obstacle: Some(self.why_it_stays(is, master)),
+            });
+        }
+        let probe = seen.as_ref().ok()?;
+        let lost = was.shard.master().filter(|it| it.is_at(self.loss.site));
+        let successor = lost.map(|lost| {
+            let had = self.health.reading(&lost.id).map_or(0, |it| it.sequence);
+            let had = was.copies().map(|(_, it)| it.sequence).fold(had, u64::max);
+            // A node marks another as failed once a ping, sent within half of its timeout, is as old as the timeout.
+            let objects_ms = match self.before.settings_of(&master.id).node_timeout_ms {
+                0 => (heard_for_s(probe) + 1) * 1_000,
+                timeout_ms => u64::from(timeout_ms) * 3 / 2,
+            };
+            Successor {
+                node: master.clone(),
+                lag: had.saturating_sub(probe.sequence),
+                detection_ms: self.detection_ms(Duration::from_millis(objects_ms)),
+            }
+        });
+        let required = self
+            .cluster
+            .min_replicas
+            .unwrap_or(self.before.settings_of(&master.id).min_replicas);
+        let left = is.replicas().filter(|(_, seen)| seen.is_ok()).count();
+        let is_short =
+            left < required as usize && is.nodes().any(|(it, _)| it.is_at(self.loss.site));
+        let refusal = cluster_down
+            .or(is_short.then_some("it would have fewer replicas than `min-replicas-to-write`"))
+            .or(lost
+                .and(probe.write_refusal.as_ref())
+                .map(|it| it.reason.as_str()));
+        let obstacle = refusal.map(|reason| {
+            Obstacle::new(
+                ObstacleKind::NoWrites,
+                format!("{} would refuse writes: {reason}", master.addr),
+            )
+        });
+        (successor.is_some() || obstacle.is_some()).then_some(ShardOutlook {
+            index,
+            successor,
+            obstacle,
+        })
+    }
+
+    fn why_it_stays(&self, shard: ProbedShard<'_>, master: &Node) -> Obstacle {
+        if shard.nodes().all(|(node, _)| node.is_at(self.loss.site)) {
+            return Obstacle::no_copy(self.loss.site);
+        }
+        let refusal = self
+            .refusals
+            .iter()
+            .find(|(index, _)| *index == shard.index);
+        let reason = refusal.map_or("the group would have no quorum", |(_, reason)| reason);
+        Obstacle::new(
+            ObstacleKind::NoFailover,
+            format!("its master {} would not be replaced: {reason}", master.addr),
+        )
+    }
+
+    /// The slowest case: the site falls silent without closing a connection, so that each probe and each vote waits
+    /// until its time is up, and the replicas vouch for their master for as long as `objection`.
+    fn detection_ms(&self, objection: Duration) -> u64 {
+        let (interval, timeout) = (self.options.probe_interval(), self.options.probe_timeout());
+        let vote = timeout + WAY;
+        let misses = interval.mul_f64(RECHECK).max(timeout) * self.options.failover_after;
+        let probed = self.loss.election + interval + misses + vote;
+        let unopposed = objection + interval.max(timeout + vote);
+        u64::try_from(probed.max(unopposed).as_millis()).unwrap_or(u64::MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_engine::{ClusterMode, EngineKind, FailoverSettings, Probe};
+
+    use super::*;
+    use crate::model::samples::cluster;
+    use crate::outlook::ObstacleKind::{NoFailover, NoWrites};
+
+    const MOVES: (bool, Option<ObstacleKind>) = (true, None);
+    const STAYS: (bool, Option<ObstacleKind>) = (false, Some(NoFailover));
+    const REFUSES: (bool, Option<ObstacleKind>) = (false, Some(NoWrites));
+
+    /// Shards of Redis with a master and a replica each. A letter is the site of a node.
+    fn placed(mode: ClusterMode, sites: &str) -> Cluster {
+        let mut cluster = Cluster {
+            engine: EngineKind::Redis,
+            mode,
+            ..cluster(sites.len() / 2, 2)
+        };
+        let nodes = cluster.shards.iter_mut().flat_map(|it| &mut it.nodes);
+        for (node, site) in nodes.zip(sites.chars()) {
+            (node.placement.site, node.synced_at) = (Some(site.into()), 1);
+        }
+        cluster
+    }
+
+    /// Whether each affected shard gets a successor without the site `a`, and its obstacle.
+    fn without_a(
+        cluster: &Cluster,
+        settings: FailoverSettings,
+        voters_left: usize,
+    ) -> Vec<(bool, Option<ObstacleKind>)> {
+        let state = if cluster.uses_gossip() {
+            ClusterState::Gossip
+        } else {
+            ClusterState::At(cluster.version)
+        };
+        let seen: Vec<_> = cluster
+            .nodes()
+            .map(|(_, it)| Ok(Probe::new(state, it.role, 100)))
+            .collect();
+        let survey = Survey {
+            cluster,
+            seen: &seen,
+            settings: &vec![settings; seen.len()],
+        };
+        let loss = SiteLoss {
+            site: "a",
+            votes: DownVotes {
+                down: voters_left,
+                voters: 3,
+            },
+            election: Duration::ZERO,
+        };
+        let outlooks = loss.forecast(survey, &[], &[], &ShardsOptions::default());
+        outlooks
+            .into_iter()
+            .map(|it| (it.successor.is_some(), it.obstacle.map(|it| it.kind)))
+            .collect()
+    }
+
+    #[test]
+    fn nodes_that_gossip_recover_with_a_majority_of_voters_or_of_masters() {
+        let [most, few] = ["ababba", "abbaba"].map(|it| placed(ClusterMode::Sharded, it));
+        let mut settings = FailoverSettings::default();
+        assert_eq!(without_a(&most, settings, 2), [MOVES, MOVES]);
+        assert_eq!(without_a(&most, settings, 1), [STAYS, STAYS, REFUSES]);
+        assert_eq!(without_a(&few, settings, 1), [MOVES]);
+        settings.abstains = true;
+        assert_eq!(without_a(&few, settings, 2), [STAYS]);
+        settings.needs_all_slots = true;
+        assert_eq!(without_a(&few, settings, 2), [STAYS, REFUSES, REFUSES]);
+    }
+
+    #[test]
+    fn only_a_leader_lowers_min_replicas_and_only_its_own() {
+        let [master_lost, mut replica_lost] =
+            ["ab", "ba"].map(|it| placed(ClusterMode::ReplicaSet, it));
+        let none = FailoverSettings::default();
+        let own = FailoverSettings {
+            min_replicas: 1,
+            ..none
+        };
+        assert_eq!(without_a(&master_lost, own, 2), [(true, Some(NoWrites))]);
+        assert_eq!(without_a(&replica_lost, own, 2), [REFUSES]);
+        (
+            replica_lost.settings.min_replicas_to_write,
+            replica_lost.min_replicas,
+        ) = (Some(1), Some(1));
+        assert_eq!(without_a(&replica_lost, none, 2), []);
+        assert_eq!(without_a(&replica_lost, none, 1), [REFUSES]);
+    }
+}

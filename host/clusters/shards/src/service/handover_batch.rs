@@ -1,0 +1,327 @@
+//! Hands over many masters of one cluster without a loss.
+//!
+//! Each takes the steps of a manual failover. But they share their commits: single failovers would race for the
+//! cluster's document while their masters are stopped.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_engine::{EngineKind, NodeId, Probe, Role};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::failover::{Failover, FailoverRequest};
+use crate::control::unchecked;
+use crate::error::ShardsError;
+use crate::migration::Migrations;
+use crate::model::{Cluster, Node, Outage};
+use crate::names::ClusterRef;
+use crate::nodes::{PushReport, Unreached};
+use crate::shards::Shards;
+
+/// How many shards share a commit. Fenced masters wait for the slowest among them.
+const BATCH: usize = 10;
+/// A master is stopped only for a replica that has just got a write within this time, in milliseconds.
+const MAX_DELAY_MS: u64 = 500;
+
+/// What an attempt to move masters has come to. Shards are named by their index.
+#[derive(Debug, Default)]
+pub struct HandoverReport {
+    /// How long each master that was stopped has kept its clients from writing.
+    pub stalls: Vec<(usize, Duration)>,
+    /// Why shards are not done. Waiting does not help with a [`ShardsError::Conflict`].
+    pub errors: Vec<(usize, ShardsError)>,
+}
+
+impl HandoverReport {
+    fn retry(&mut self, index: usize, reason: impl ToString) {
+        self.errors
+            .push((index, ShardsError::Unavailable(reason.to_string())));
+    }
+}
+
+/// Makes these replicas the masters of their shards. It begins no batch after `stop`.
+pub(super) async fn hand_over_all(
+    shards: &Shards,
+    cluster_ref: &ClusterRef,
+    successors: &[NodeId],
+    stop: &CancellationToken,
+    report: &mut HandoverReport,
+) -> Result<(), ShardsError> {
+    let request = &FailoverRequest::default();
+    for successors in successors.chunks(BATCH) {
+        let store = &shards.store;
+        let (stored, (_, queue)) =
+            tokio::try_join!(store.cluster(cluster_ref), store.queue(cluster_ref))?;
+        let (cluster, mut planned) = (&stored.document, vec![]);
+        for (index, replica) in cluster.nodes() {
+            if successors.contains(&replica.id)
+                && replica.role == Role::Slave
+                && !replica.is_barred()
+                && let Some(master) = cluster.shards[index].master()
+            {
+                planned.push(Failover {
+                    shards,
+                    cluster_ref,
+                    cluster,
+                    index,
+                    master,
+                    replica,
+                    request,
+                });
+            }
+        }
+        let checked = join_all(planned.iter().map(|it| check_ready(*it, &queue))).await;
+        let (mut batch, mut before) = (vec![], vec![]);
+        for (failover, checked) in planned.into_iter().zip(checked) {
+            match checked {
+                Ok(probes) => {
+                    batch.push(failover);
+                    before.push(probes);
+                }
+                Err(error) => report.retry(failover.index, error),
+            }
+        }
+        if stop.is_cancelled() {
+            break;
+        }
+        match cluster.uses_gossip() {
+            true => switch_roles(&batch, &before, report).await?,
+            false => fence_and_switch(&batch, &before, report).await?,
+        }
+    }
+    Ok(())
+}
+
+/// The probes of the master and the replica, if the handover is safe and will be short.
+async fn check_ready(
+    failover: Failover<'_>,
+    queue: &Migrations,
+) -> Result<(Probe, Probe), ShardsError> {
+    let Failover {
+        shards,
+        cluster_ref,
+        cluster,
+        master,
+        replica,
+        ..
+    } = failover;
+    failover.check(cluster, queue)?;
+    let keeps_up = async {
+        let first = shards.nodes.probe(cluster, master).await;
+        let goal = first.map_err(ShardsError::node(&master.addr))?.sequence;
+        let request = &FailoverRequest {
+            sync_timeout_ms: MAX_DELAY_MS,
+            ..FailoverRequest::default()
+        };
+        let briefly = Failover {
+            request,
+            ..failover
+        };
+        briefly
+            .wait_until(|_, theirs| !theirs.is_linked || theirs.sequence >= goal)
+            .await
+    };
+    let ((ours, theirs), ()) = tokio::try_join!(keeps_up, check_epochs(failover))?;
+    let follows = theirs.is_linked && cluster.shards[failover.index].is_followed_by(&theirs);
+    if !follows || replica.needs_resync || ours.role != Role::Master {
+        return Err(ShardsError::Unavailable(format!(
+            "{} has not caught up with its master yet",
+            replica.addr
+        )));
+    }
+    // The rounds would take a process that they do not know for a master that was restarted.
+    let last = shards.nodes.last_answers.get(cluster_ref);
+    if !last.is_some_and(
+        |last| matches!(last.of(&replica.id), Some(Ok(it)) if it.process == theirs.process),
+    ) {
+        return Err(ShardsError::Unavailable(format!(
+            "the leader has not probed {} yet",
+            replica.addr
+        )));
+    }
+    match unchecked(&shards.store, cluster_ref, master, &ours).await {
+        Some(reason) => Err(ShardsError::Unavailable(reason)),
+        None => Ok((ours, theirs)),
+    }
+}
+
+/// A replica of Redis or Valkey takes the epoch after the highest one that it knows. Its master would outbid that if
+/// it had a higher one, or raised its own because another master has the same.
+async fn check_epochs(failover: Failover<'_>) -> Result<(), ShardsError> {
+    let Failover {
+        shards,
+        cluster,
+        master,
+        replica,
+        ..
+    } = failover;
+    if !cluster.uses_gossip() {
+        return Ok(());
+    }
+    let peers = |node| shards.nodes.peers(cluster, node);
+    let (ours, theirs) = tokio::join!(peers(master), peers(replica));
+    let is_agreed = ours
+        .iter()
+        .find(|it| it.id == master.id)
+        .is_some_and(|own| {
+            let mut others = ours
+                .iter()
+                .filter(|it| it.id != own.id && !it.is_failing && !it.slots.is_empty());
+            others.all(|it| it.epoch != own.epoch) && theirs.iter().any(|it| it.epoch >= own.epoch)
+        });
+    match is_agreed {
+        true => Ok(()),
+        false => Err(ShardsError::Unavailable(format!(
+            "the nodes do not agree on the epoch of {} yet",
+            master.addr
+        ))),
+    }
+}
+
+/// For nodes that change their roles themselves. After the commit, the rounds of any leader do the same.
+async fn switch_roles(
+    batch: &[Failover<'_>],
+    before: &[(Probe, Probe)],
+    report: &mut HandoverReport,
+) -> Result<(), ShardsError> {
+    let [first, others @ ..] = batch else {
+        return Ok(());
+    };
+    let appointed = first.commit_with(others, |cluster| {
+        let mut events = vec![];
+        for (failover, (_, theirs)) in batch.iter().zip(before) {
+            events.extend(failover.promote(cluster, theirs.sequence, None)?);
+        }
+        Ok(events)
+    });
+    let (nodes, after) = (&first.shards.nodes, &appointed.await?);
+    let mut switches = vec![];
+    for failover in batch {
+        let replica = nodes.secrets.access(after, failover.replica)?;
+        let master = nodes.secrets.access(after, failover.master)?;
+        switches.push(async move { nodes.engine(after).switch_roles(&replica, &master).await });
+    }
+    for (failover, switch) in batch.iter().zip(join_all(switches).await) {
+        report
+            .stalls
+            .extend(switch.stall.map(|it| (failover.index, it)));
+        if let Some(error) = switch.error {
+            let error = ShardsError::node(&failover.replica.addr)(error);
+            let pushed = PushReport {
+                failed: vec![Unreached::new(failover.replica, error)],
+                ..PushReport::default()
+            };
+            if let Err(error) = failover.has_taken_over(pushed).await {
+                report.retry(failover.index, error);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// For nodes that get their roles pushed. After the first commit, the rounds of any leader end the handovers.
+async fn fence_and_switch(
+    batch: &[Failover<'_>],
+    before: &[(Probe, Probe)],
+    report: &mut HandoverReport,
+) -> Result<(), ShardsError> {
+    let [first, others @ ..] = batch else {
+        return Ok(());
+    };
+    let (Shards { store, nodes, .. }, cluster_ref) = (first.shards, first.cluster_ref);
+    let fenced = first.commit_with(others, |cluster| {
+        batch.iter().for_each(|it| it.begin_handover(cluster));
+        Ok(vec![])
+    });
+    let (fenced, began) = (&fenced.await?, Instant::now());
+    let stopped = batch
+        .iter()
+        .zip(before)
+        .map(|(failover, (ours, _))| async move {
+            (
+                pause(*failover).await,
+                failover.fence_and_wait(fenced, ours).await,
+            )
+        });
+    let stopped = join_all(stopped).await;
+    let ended = store.update(cluster_ref, |cluster| {
+        let mut events = vec![];
+        for (failover, (_, waited)) in batch.iter().zip(&stopped) {
+            events.extend(failover.end_handover(cluster, fenced, waited)?);
+        }
+        Ok(events)
+    });
+    let after = &ended.await?;
+    let reopened = batch
+        .iter()
+        .zip(&stopped)
+        .map(|(failover, (is_paused, _))| reopen(*failover, after, *is_paused));
+    let reopened = join_all(reopened).await;
+    for ((failover, (_, waited)), at) in batch.iter().zip(stopped).zip(reopened) {
+        report.stalls.push((failover.index, at - began));
+        if !failover.is_stored_in(after) {
+            report.retry(
+                failover.index,
+                waited.err().unwrap_or_else(|| failover.overtaken()),
+            );
+        }
+    }
+    let is_other = |node: &Node| {
+        node.outage != Some(Outage::Down)
+            && batch
+                .iter()
+                .all(|it| node.id != it.master.id && node.id != it.replica.id)
+    };
+    nodes.push_to(cluster_ref, after, false, is_other).await;
+    Ok(())
+}
+
+/// Has the clients of a sharded master wait instead of being sent back and forth, and returns whether it can do that.
+async fn pause(failover: Failover<'_>) -> bool {
+    let Failover {
+        shards,
+        cluster,
+        master,
+        request,
+        ..
+    } = failover;
+    match shards.nodes.reach(cluster, master) {
+        Ok((engine, access)) if cluster.mode.is_sharded() => {
+            engine.pause(&access, request.pause_timeout()).await.is_ok()
+        }
+        _ => false,
+    }
+}
+
+/// Tells both nodes how their handover has ended. Returns since when clients can write again.
+async fn reopen(failover: Failover<'_>, after: &Cluster, is_paused: bool) -> Instant {
+    let Failover {
+        shards,
+        cluster_ref,
+        master,
+        replica,
+        ..
+    } = failover;
+    let nodes = &shards.nodes;
+    let mut taken_over = None;
+    if failover.is_stored_in(after) {
+        // The successor first: the old master sends its clients there.
+        nodes
+            .push_to(cluster_ref, after, false, |it| it.id == replica.id)
+            .await;
+        taken_over = Some(Instant::now());
+    }
+    nodes
+        .push_to(cluster_ref, after, false, |it| it.id == master.id)
+        .await;
+    if is_paused && let Ok((engine, access)) = nodes.reach(after, master) {
+        // The pause ends by itself, too.
+        let _ = engine.resume(&access).await;
+    }
+    // The fence of Redis and Valkey is a pause, whose clients have waited until now.
+    let has_turned_away = !is_paused && after.engine == EngineKind::Kvrocks;
+    taken_over
+        .filter(|_| has_turned_away)
+        .unwrap_or_else(Instant::now)
+}

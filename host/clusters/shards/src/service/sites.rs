@@ -1,0 +1,343 @@
+//! A cluster's part in the loss, the evacuation and the return of a site.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_consensus::Feature;
+use portolan_consensus::documents::until_settled;
+use portolan_engine::{NodeError, NodeId, Role};
+use tokio_util::sync::CancellationToken;
+
+use super::handover_batch::{HandoverReport, hand_over_all};
+use crate::control::{SiteLoss, stored_readings};
+use crate::error::ShardsError;
+use crate::evacuation::{Relocation, RelocationStep};
+use crate::group::DownVotes;
+use crate::model::{Cluster, Node, Shard};
+use crate::names::ClusterRef;
+use crate::outlook::ShardOutlook;
+use crate::shards::Shards;
+use crate::survey::Survey;
+use crate::surveys::NodeAnswers;
+
+/// Forecasts for one cluster, and moves its masters between sites. It moves them only on the leader.
+#[derive(Clone, Copy)]
+pub struct ClusterAtSites<'a> {
+    shards: &'a Shards,
+    cluster_ref: &'a ClusterRef,
+}
+
+impl<'a> ClusterAtSites<'a> {
+    /// For this cluster. Methods that take a [`Cluster`] expect its stored document.
+    pub fn new(shards: &'a Shards, cluster_ref: &'a ClusterRef) -> Self {
+        Self {
+            shards,
+            cluster_ref,
+        }
+    }
+
+    /// What the controller would do after the loss of a site. Nodes are asked only if no round has probed this topology.
+    pub async fn forecast_loss(self, cluster: &Cluster, loss: SiteLoss<'_>) -> Vec<ShardOutlook> {
+        let answers = self.answers(cluster).await;
+        self.after_loss(cluster, &answers, loss).await
+    }
+
+    /// What [`Self::relocate`] would do.
+    pub async fn forecast(
+        self,
+        cluster: &Cluster,
+        relocation: Relocation<'_>,
+    ) -> Vec<ShardOutlook> {
+        if let Some(answers) = self.last_answers(cluster) {
+            let outlooks = self.after_relocation(cluster, &answers, relocation).await;
+            // A plan is not refused for something that was mended since the last round.
+            if outlooks.iter().all(|it| it.obstacle.is_none()) {
+                return outlooks;
+            }
+        }
+        let answers = Box::pin(self.ask(cluster)).await;
+        self.after_relocation(cluster, &answers, relocation).await
+    }
+
+    /// Takes a relocation as far as it can go now: it is done if `report` gets no error. It may be dropped at any point
+    /// and repeated by any leader, and never gives up a write. With `force`, what cannot move stays.
+    pub async fn relocate(
+        self,
+        relocation: Relocation<'_>,
+        force: bool,
+        stop: &CancellationToken,
+        report: &mut HandoverReport,
+    ) -> Result<(), ShardsError> {
+        self.check_upgraded()?;
+        let mut step = until_settled(|| self.take_step(relocation, force)).await?;
+        if !step.successors.is_empty() {
+            hand_over_all(
+                self.shards,
+                self.cluster_ref,
+                &step.successors,
+                stop,
+                report,
+            )
+            .await?;
+            step = until_settled(|| self.take_step(relocation, force)).await?;
+        }
+        let waiting = step
+            .cluster
+            .nodes()
+            .filter(|(_, it)| step.successors.contains(&it.id));
+        let waiting = waiting.map(|(index, it)| {
+            (
+                index,
+                ShardsError::Unavailable(format!("{} has not taken over yet", it.addr)),
+            )
+        });
+        for (index, error) in step.errors.into_iter().chain(waiting) {
+            if report.errors.iter().all(|(known, _)| *known != index) {
+                report.errors.push((index, error));
+            }
+        }
+        Ok(())
+    }
+
+    /// Hands the masters that answer at the sites `from` over to the first of the sites `to` with a fit replica, unless
+    /// automatic failover is off.
+    pub async fn join(
+        self,
+        from: &BTreeSet<String>,
+        to: &[String],
+        report: &mut HandoverReport,
+    ) -> Result<(), ShardsError> {
+        let Shards { store, nodes, .. } = self.shards;
+        if let Some(cluster) = store.here(self.cluster_ref).await?.map(|it| it.document)
+            && nodes.options.with(&cluster.settings).automatic_failover
+            && cluster
+                .shards
+                .iter()
+                .filter_map(Shard::master)
+                .any(|it| from.iter().any(|site| it.is_at(site)))
+        {
+            let successors = self
+                .answers(&cluster)
+                .await
+                .survey(&cluster)
+                .joining(from, to);
+            hand_over_all(
+                self.shards,
+                self.cluster_ref,
+                &successors,
+                &CancellationToken::new(),
+                report,
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Stores the sites that failovers prefer, the best first.
+    pub async fn prefer(self, sites: &[String]) -> Result<(), ShardsError> {
+        self.check_upgraded()?;
+        let stored = self.shards.store.update(self.cluster_ref, |cluster| {
+            cluster.preferred_sites = sites.to_vec();
+            Ok(vec![])
+        });
+        stored.await.map(drop)
+    }
+
+    /// Checks that the master of a shard takes a write. No data changes.
+    pub async fn test_write(self, cluster: &Cluster, shard: &Shard) -> Result<(), ShardsError> {
+        let nodes = &self.shards.nodes;
+        let (Some(master), Some(slots)) = (shard.master(), shard.slots.ranges().first()) else {
+            return Ok(());
+        };
+        let tested = async {
+            let probe = nodes.probe(cluster, master).await?;
+            if probe.role != Role::Master {
+                return Err(NodeError::Refused("it is still a replica".into()));
+            }
+            // A write that changes nothing may not reach the disk.
+            if let Some(refusal) = probe.write_refusal {
+                return Err(NodeError::Refused(refusal.reason));
+            }
+            let (engine, access) = nodes.reach(cluster, master)?;
+            engine.test_write(&access, slots.first()).await
+        };
+        tested.await.map_err(ShardsError::node(&master.addr))
+    }
+
+    fn check_upgraded(self) -> Result<(), ShardsError> {
+        match self.shards.store.group.supports(Feature::Evacuations) {
+            true => Ok(()),
+            false => Err(ShardsError::Conflict(
+                "moving masters between sites needs all members to be upgraded".into(),
+            )),
+        }
+    }
+
+    fn last_answers(self, cluster: &Cluster) -> Option<Arc<NodeAnswers>> {
+        self.shards
+            .nodes
+            .last_answers
+            .get(self.cluster_ref)
+            .filter(|it| it.are_of(cluster))
+    }
+
+    async fn answers(self, cluster: &Cluster) -> Arc<NodeAnswers> {
+        match self.last_answers(cluster) {
+            Some(answers) => answers,
+            None => Arc::new(Box::pin(self.ask(cluster)).await),
+        }
+    }
+
+    async fn ask(self, cluster: &Cluster) -> NodeAnswers {
+        let Shards { store, nodes, .. } = self.shards;
+        let seen = nodes.probe_all(cluster).await;
+        let settings = nodes.failover_settings(cluster, &seen).await;
+        let stored = stored_readings(store, self.cluster_ref).await;
+        let last = nodes.last_answers.get(self.cluster_ref);
+        NodeAnswers::new(cluster, seen, settings, |id| {
+            let mut known = last.iter().flat_map(|it| &it.readings).chain(&stored);
+            known
+                .find(|(master, _)| master == id)
+                .map(|(_, it)| it.clone())
+        })
+    }
+
+    async fn after_loss(
+        self,
+        cluster: &Cluster,
+        answers: &NodeAnswers,
+        loss: SiteLoss<'_>,
+    ) -> Vec<ShardOutlook> {
+        let moving = self.shards.store.under_way(self.cluster_ref).await;
+        let options = self.shards.nodes.options.with(&cluster.settings);
+        loss.forecast(
+            answers.survey(cluster),
+            &answers.readings,
+            &moving,
+            &options,
+        )
+    }
+
+    async fn after_relocation(
+        self,
+        cluster: &Cluster,
+        answers: &NodeAnswers,
+        relocation: Relocation<'_>,
+    ) -> Vec<ShardOutlook> {
+        let survey = answers.survey(cluster);
+        let (site, mut outlooks) = match relocation {
+            Relocation::Return(site) => return survey.returning(site),
+            Relocation::Evacuate { site, to } => (site, survey.leaving(site, to)),
+        };
+        // A master that does not answer cannot hand over. The rounds replace it, if the voters agree.
+        let silent = survey
+            .shards()
+            .filter(|shard| matches!(shard.master(), Some((it, Err(_))) if it.is_at(site)));
+        let silent: Vec<usize> = silent.map(|shard| shard.index).collect();
+        if !silent.is_empty() {
+            let loss = SiteLoss {
+                site,
+                votes: DownVotes { down: 1, voters: 1 },
+                election: Duration::ZERO,
+            };
+            let lost = self.after_loss(cluster, answers, loss).await.into_iter();
+            outlooks.extend(lost.filter(|it| silent.contains(&it.index)));
+            outlooks.sort_by_key(|it| it.index);
+        }
+        outlooks
+    }
+
+    /// Probes the nodes, stores the marks and drains that are due, and tells the nodes.
+    async fn take_step(
+        self,
+        relocation: Relocation<'_>,
+        force: bool,
+    ) -> Result<RelocationStep, ShardsError> {
+        let store = &self.shards.store;
+        let probed = store.cluster(self.cluster_ref).await?;
+        let answers = self.ask(&probed.document).await;
+        // What the rounds have noted meanwhile need not cost another probe.
+        let latest = store.here(self.cluster_ref).await?;
+        let stored = latest
+            .filter(|it| answers.are_of(&it.document))
+            .unwrap_or(probed);
+        let survey = answers.survey(&stored.document);
+        self.end_pauses(survey).await;
+        let outlooks = self
+            .after_relocation(survey.cluster, &answers, relocation)
+            .await;
+        let step = RelocationStep::decide(survey, relocation, &outlooks, force);
+        if step.cluster != stored.document {
+            store
+                .amend(
+                    self.cluster_ref,
+                    &stored,
+                    step.cluster.clone(),
+                    &step.events,
+                )
+                .await?;
+            self.announce(survey, &step.cluster).await?;
+        }
+        Ok(step)
+    }
+
+    /// A leader that has died in a handover leaves the old master paused, and its clients waiting, for seconds.
+    async fn end_pauses(self, survey: Survey<'_>) {
+        let mut resumed = vec![];
+        for shard in survey.shards() {
+            let is_moving = survey.cluster.mode.is_sharded()
+                && shard.nodes().any(|(it, _)| it.evacuation.is_some());
+            let former = shard
+                .answering()
+                .find(|(it, _)| shard.shard.replaced.as_ref() == Some(&it.id));
+            if let Some((node, _)) = former.filter(|_| is_moving)
+                && let Ok((engine, access)) = self.shards.nodes.reach(survey.cluster, node)
+            {
+                resumed.push(async move { engine.resume(&access).await });
+            }
+        }
+        // A pause ends by itself, too.
+        join_all(resumed).await;
+    }
+
+    /// Has masters stop counting on drained replicas, and those leave or join the nodes' own elections. The rounds
+    /// try again where a node misses that.
+    async fn announce(self, before: Survey<'_>, after: &Cluster) -> Result<(), ShardsError> {
+        let Shards { store, nodes, .. } = self.shards;
+        if after.min_replicas != before.cluster.min_replicas {
+            nodes
+                .push_to(self.cluster_ref, after, false, |it| it.role == Role::Master)
+                .await;
+        }
+        let mut told = vec![];
+        for (((_, was), (_, node)), seen) in
+            before.cluster.nodes().zip(after.nodes()).zip(before.seen)
+        {
+            if node.is_kept_from_elections && node.is_barred() != was.is_barred() && seen.is_ok() {
+                told.push(self.bar(after, node));
+            }
+        }
+        let admitted: Vec<NodeId> = join_all(told).await.into_iter().flatten().collect();
+        if admitted.is_empty() {
+            return Ok(());
+        }
+        let noted = store.update(self.cluster_ref, |cluster| {
+            for id in &admitted {
+                cluster.change_node(id, |node| node.is_kept_from_elections &= node.is_barred());
+            }
+            Ok(vec![])
+        });
+        noted.await.map(drop)
+    }
+
+    /// Tells a node whether it is barred. Returns its id if it takes part in elections again.
+    async fn bar(self, cluster: &Cluster, node: &Node) -> Option<NodeId> {
+        let nodes = &self.shards.nodes;
+        nodes.probe(cluster, node).await.ok()?;
+        let (engine, access) = nodes.reach(cluster, node).ok()?;
+        engine.bar(&access, node.is_barred()).await.ok()?;
+        (!node.is_barred()).then(|| node.id.clone())
+    }
+}

@@ -1,0 +1,83 @@
+//! The last answers of the nodes of clusters with sites. The leader's rounds keep them, so that a forecast asks nobody.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use portolan_engine::{FailoverSettings, NodeId};
+
+use crate::control::DataReading;
+use crate::model::Cluster;
+use crate::names::ClusterRef;
+use crate::probed::ProbeResult;
+use crate::survey::Survey;
+
+/// What the nodes of a cluster have said at one time.
+pub(crate) struct NodeAnswers {
+    /// The version of the cluster at that time, and its nodes in the order of the answers.
+    version: u64,
+    ids: Vec<NodeId>,
+    seen: Vec<ProbeResult>,
+    pub(crate) settings: Vec<FailoverSettings>,
+    /// What was known before of the masters that have not answered.
+    pub(crate) readings: Vec<(NodeId, DataReading)>,
+}
+
+impl NodeAnswers {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        seen: Vec<ProbeResult>,
+        settings: Vec<FailoverSettings>,
+        reading: impl Fn(&NodeId) -> Option<DataReading>,
+    ) -> Self {
+        let masters = cluster.probed(&seen).filter_map(|shard| shard.master());
+        let silent = masters.filter(|(_, seen)| seen.is_err());
+        let readings = silent
+            .filter_map(|(it, _)| Some((it.id.clone(), reading(&it.id)?)))
+            .collect();
+        Self {
+            version: cluster.version,
+            ids: cluster.nodes().map(|(_, node)| node.id.clone()).collect(),
+            seen,
+            settings,
+            readings,
+        }
+    }
+
+    /// Whether they are of this topology.
+    pub(crate) fn are_of(&self, cluster: &Cluster) -> bool {
+        self.version == cluster.version && cluster.nodes().map(|(_, node)| &node.id).eq(&self.ids)
+    }
+
+    /// Puts them beside the cluster that they [are of](Self::are_of).
+    pub(crate) fn survey<'a>(&'a self, cluster: &'a Cluster) -> Survey<'a> {
+        Survey {
+            cluster,
+            seen: &self.seen,
+            settings: &self.settings,
+        }
+    }
+
+    /// The answer of one node.
+    pub(crate) fn of(&self, id: &NodeId) -> Option<&ProbeResult> {
+        self.seen.get(self.ids.iter().position(|it| it == id)?)
+    }
+}
+
+/// The answers in the last round of each cluster. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct LastAnswers(Arc<Mutex<HashMap<ClusterRef, Arc<NodeAnswers>>>>);
+
+impl LastAnswers {
+    pub(crate) fn get(&self, cluster_ref: &ClusterRef) -> Option<Arc<NodeAnswers>> {
+        self.0.lock().get(cluster_ref).cloned()
+    }
+
+    pub(crate) fn keep(&self, cluster_ref: &ClusterRef, answers: NodeAnswers) {
+        self.0.lock().insert(cluster_ref.clone(), Arc::new(answers));
+    }
+
+    pub(crate) fn forget(&self, cluster_ref: &ClusterRef) {
+        self.0.lock().remove(cluster_ref);
+    }
+}

@@ -1,0 +1,161 @@
+//! The port, for the clusters of a member.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use portolan_consensus::Member;
+use portolan_shards::{ClusterAtSites, ClusterRef, HandoverReport, Outage, Shard, Shards};
+use portolan_site_model::{
+    ClusterName, Data, DataForecast, DataSites, Followers, Handovers, MasterMove, QuorumForecast,
+    Scenario, SiteNode, SitesError, is_same_site,
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::clusters::{ClusterCache, main_sites, shard_name};
+use crate::forecast::forecast;
+use crate::moves::{self, handovers, relocation, unless_deleted};
+
+/// All clusters, as sites see them.
+pub struct SiteData {
+    shards: Arc<Shards>,
+    clusters: ClusterCache,
+}
+
+impl SiteData {
+    /// The clusters that `shards` keeps in the store of `member`.
+    pub fn new(member: Member, shards: Arc<Shards>) -> Self {
+        Self {
+            shards,
+            clusters: ClusterCache::new(member),
+        }
+    }
+}
+
+#[async_trait]
+impl Data for SiteData {
+    async fn nodes(&self) -> Result<BTreeMap<String, Vec<SiteNode>>, SitesError> {
+        let mut sites: BTreeMap<String, Vec<SiteNode>> = BTreeMap::new();
+        for (cluster_ref, cluster) in &self.clusters.current().await?.readable {
+            for (shard, node) in cluster.nodes() {
+                let Some(site) = &node.placement.site else {
+                    continue;
+                };
+                let site = sites
+                    .keys()
+                    .find(|it| is_same_site(it, site))
+                    .unwrap_or(site)
+                    .clone();
+                sites.entry(site).or_default().push(SiteNode {
+                    cluster: cluster_ref.to_string(),
+                    shard,
+                    addr: node.addr.to_string(),
+                    is_master: cluster.shards[shard]
+                        .master()
+                        .is_some_and(|it| it.id == node.id),
+                    is_up: matches!(node.outage, None | Some(Outage::Behind)),
+                    is_drained: node.is_drained,
+                });
+            }
+        }
+        Ok(sites)
+    }
+
+    async fn forecast(
+        &self,
+        scenario: &Scenario,
+        quorum: &QuorumForecast,
+    ) -> Result<DataForecast, SitesError> {
+        let clusters = self.clusters.current().await?;
+        Ok(forecast(&self.shards, &clusters, scenario, quorum).await)
+    }
+
+    async fn move_masters(
+        &self,
+        scenario: &Scenario,
+        force: bool,
+        stop: &CancellationToken,
+    ) -> Handovers {
+        let Some(relocation) = relocation(scenario) else {
+            return Handovers::default();
+        };
+        match self.clusters.current().await {
+            Ok(clusters) => moves::relocate(&self.shards, &clusters, relocation, force, stop).await,
+            Err(error) => Handovers {
+                stalls: vec![],
+                errors: vec![error],
+            },
+        }
+    }
+
+    async fn verify(&self, scenario: &Scenario, force: bool) -> Result<(), SitesError> {
+        let Some(relocation) = relocation(scenario) else {
+            return Ok(());
+        };
+        let clusters = self.clusters.current().await?;
+        moves::verify(&self.shards, &clusters, relocation, force).await
+    }
+
+    async fn differences(&self, expected: &[MasterMove]) -> Result<Vec<String>, SitesError> {
+        let clusters = self.clusters.current().await?;
+        let master = |expected: &MasterMove| {
+            let cluster = clusters.readable.get(&expected.cluster.parse().ok()?)?;
+            // Its index changes when a shard before it is removed.
+            let found = cluster
+                .find_node(&expected.to)
+                .or_else(|_| cluster.find_node(&expected.from));
+            cluster.shards[found.ok()?.0].master()
+        };
+        let differences = expected.iter().filter_map(|expected| {
+            let shard = shard_name(&expected.cluster, expected.shard);
+            match master(expected) {
+                Some(master) if master.addr.as_str() == expected.to => None,
+                Some(master) => Some(format!(
+                    "{shard} has the master {} instead of {}",
+                    master.addr, expected.to
+                )),
+                None => Some(format!("{shard} was removed")),
+            }
+        });
+        Ok(differences.collect())
+    }
+
+    async fn follow(
+        &self,
+        followers: &BTreeMap<ClusterName, Followers>,
+    ) -> Result<DataSites, SitesError> {
+        let followed: BTreeMap<_, _> = followers
+            .iter()
+            .filter_map(|(name, it)| Some((name.parse::<ClusterRef>().ok()?, it.sites.as_slice())))
+            .collect();
+        let mut sites = DataSites::new();
+        for (cluster_ref, cluster) in &self.clusters.current().await?.readable {
+            let preferred = followed.get(cluster_ref).copied();
+            if cluster.preferred_sites != preferred.unwrap_or_default() {
+                let stored = ClusterAtSites::new(&self.shards, cluster_ref)
+                    .prefer(preferred.unwrap_or_default());
+                unless_deleted(cluster_ref, stored.await)?;
+            }
+            if preferred.is_some() {
+                sites.insert(
+                    cluster_ref.to_string(),
+                    main_sites(cluster.shards.iter().filter_map(Shard::master)),
+                );
+            }
+        }
+        sites.retain(|_, sites| !sites.is_empty());
+        Ok(sites)
+    }
+
+    async fn join_followers(&self, cluster: &str, followers: &Followers) -> Handovers {
+        let Ok(cluster_ref) = cluster.parse() else {
+            return Handovers::default();
+        };
+        let mut report = HandoverReport::default();
+        let cluster = ClusterAtSites::new(&self.shards, &cluster_ref);
+        let result = cluster
+            .join(&followers.down, &followers.sites, &mut report)
+            .await;
+        handovers(&cluster_ref, report, result)
+    }
+}
