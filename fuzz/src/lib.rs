@@ -9,6 +9,7 @@ mod networks;
 mod plugin_index;
 mod search;
 mod sentinel;
+mod sites;
 mod state_files;
 mod times;
 mod zone_files;
@@ -38,7 +39,12 @@ pub struct Target {
 }
 
 /// All of them.
-pub static TARGETS: [Target; 18] = [
+pub static TARGETS: [Target; 19] = [
+    Target {
+        name: "site",
+        check: sites::body,
+        seeds: || sites::BODIES.map(Into::into).into(),
+    },
     Target {
         name: "sentinel",
         check: sentinel::command,

@@ -16,11 +16,12 @@ use serde_json::Value;
 /// The crates under `host`, from the top down. A crate may import those that come after it.
 const CRATES: &str = "
     portolan
-    cli/apply cli/state-files cli/authoring cli/commands cli/maintenance cli/gateways cli/session
+    cli/demo cli/sites cli/apply cli/state-files cli/authoring cli/commands cli/maintenance cli/gateways cli/session
     api/http api/client api/types api/desired api/console api/sentinel api/listener
     status/search status/troubles status/alerts
+    sites/control sites/traffic sites/data sites/model
     dns/zone-files
-    dns/adoption dns/cocoa dns/cocoa-wire dns/steering dns/policies dns/connections dns/changes dns/records dns/steering-store
+    dns/adoption dns/cocoa dns/cocoa-wire dns/steering dns/monitor dns/policies dns/connections dns/changes dns/records dns/steering-store
     dns/proposals dns/lines dns/verify dns/health dns/survivor dns/nameserver dns/dnssec dns/line-data dns/networks dns/model
     clusters/shards clusters/model clusters/engine
     wasm/included wasm/index wasm/trust wasm/sandbox

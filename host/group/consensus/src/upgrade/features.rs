@@ -93,6 +93,8 @@ pub enum Feature {
     Notifiers,
     /// Replica sets, TLS to nodes, and the placement, drains and outages of nodes.
     ReplicaSets,
+    /// Evacuations of sites with their plans, hooks and windows, and services that follow the masters of a cluster.
+    Evacuations,
 }
 
 impl Feature {
@@ -111,6 +113,7 @@ impl Feature {
             | Self::Dnssec
             | Self::Notifiers
             | Self::ReplicaSets
+            | Self::Evacuations
             | Self::Verification => 2,
         }
     }

@@ -1,0 +1,137 @@
+//! Sends the request of a hook.
+
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use ipnet::IpNet;
+use portolan_consensus::Revision;
+use portolan_outbound::{Outbound, Reach, SetupError, why};
+use portolan_site_model::{Credential, HookCall, Plan, SitesError};
+use portolan_types::now_ms;
+use reqwest::header::CONTENT_TYPE;
+use reqwest::{Method, StatusCode};
+use serde_json::json;
+
+use crate::progress::millis;
+
+/// Calls hooks, at the addresses that this member's configuration allows.
+pub struct HookCaller {
+    /// Made at the first call, unless a file has to be checked: most groups have no hook.
+    outbound: OnceLock<Result<Outbound, SetupError>>,
+    networks: Option<Arc<[IpNet]>>,
+}
+
+/// One attempt of a step.
+pub(crate) struct Attempt<'a> {
+    pub(crate) plan: &'a Plan,
+    pub(crate) index: usize,
+    /// The revision at which the step's beginning was stored.
+    pub(crate) fence: Revision,
+    pub(crate) timeout: Duration,
+    pub(crate) credential: Option<Credential>,
+}
+
+impl HookCaller {
+    /// Trusts the system's authorities and those in the file. Hooks with `allow_private` may be in the
+    /// `private_networks`, or in any if there is no list.
+    pub fn new(
+        extra_ca_file: Option<&Path>,
+        private_networks: Option<Vec<IpNet>>,
+    ) -> Result<Self, SetupError> {
+        let outbound = match extra_ca_file {
+            Some(file) => OnceLock::from(Ok(Outbound::new(Some(file))?)),
+            None => OnceLock::new(),
+        };
+        Ok(Self {
+            outbound,
+            networks: private_networks.map(Arc::from),
+        })
+    }
+
+    /// Where a call may connect to. It is an error if its URL names another address.
+    pub(crate) fn reach(&self, call: &HookCall) -> Result<Reach, SitesError> {
+        let reach = Reach {
+            family: None,
+            private: call.allow_private,
+            networks: self.networks.clone(),
+        };
+        reach
+            .admit_url(&call.url()?)
+            .map_err(|error| SitesError::invalid("call.url", error.to_string()))?;
+        Ok(reach)
+    }
+
+    /// The body of the answer is never read: it might repeat the credential.
+    pub(crate) async fn send(
+        &self,
+        call: &HookCall,
+        attempt: Attempt<'_>,
+    ) -> Result<(), SitesError> {
+        let Attempt {
+            plan,
+            index,
+            fence,
+            timeout,
+            ..
+        } = attempt;
+        let (reach, method) = (self.reach(call)?, call.method()?);
+        let outbound = self
+            .outbound
+            .get_or_init(|| Outbound::new(None))
+            .as_ref()
+            .map_err(Clone::clone);
+        let client = outbound.and_then(|it| it.client(reach, timeout));
+        let client = client.map_err(|error| SitesError::Conflict(error.to_string()))?;
+        let deadline_ms = now_ms() + millis(timeout);
+        let mut request = client
+            .request(method.clone(), call.url()?)
+            .header("portolan-fence", fence.0)
+            .header("portolan-deadline", deadline_ms)
+            .header(
+                "idempotency-key",
+                format!("{}-{}-{index}", plan.created_ms, plan.id),
+            );
+        if let Some(credential) = &attempt.credential {
+            let (name, value) = credential.header()?;
+            request = request.header(name, value);
+        }
+        let description = (method != Method::GET).then(|| attempt.describe(deadline_ms));
+        if let Some(body) = call.body.clone().or(description) {
+            request = request.header(CONTENT_TYPE, "application/json").body(body);
+        }
+        let answer = request
+            .send()
+            .await
+            .map_err(|error| SitesError::Unavailable(why(error, timeout)))?;
+        let status = answer.status();
+        let reason = format!("its server has answered {status}");
+        match status {
+            _ if status.is_success() => Ok(()),
+            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => {
+                Err(SitesError::Unavailable(reason))
+            }
+            _ if status.is_server_error() => Err(SitesError::Unavailable(reason)),
+            _ => Err(SitesError::Conflict(reason)),
+        }
+    }
+}
+
+impl Attempt<'_> {
+    fn describe(&self, deadline_ms: u64) -> String {
+        let (plan, step) = (self.plan, &self.plan.steps[self.index]);
+        let description = json!({
+            "plan": plan.id,
+            "direction": plan.direction(),
+            "site": plan.scenario.site,
+            "to": plan.scenario.to,
+            "window": plan.window,
+            "hook": step.name(),
+            "when": step.hook.as_ref().map(|it| it.when),
+            "phase": step.phase,
+            "fence": self.fence.0,
+            "deadline_ms": deadline_ms,
+        });
+        description.to_string()
+    }
+}

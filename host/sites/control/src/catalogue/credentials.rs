@@ -1,0 +1,173 @@
+//! The secrets that hooks send, sealed with the cluster key.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use portolan_consensus::Consistency::Linearizable;
+use portolan_consensus::documents::Stored;
+use portolan_consensus::{ClusterKey, Revision, Space};
+use portolan_keyring::{Sealed, SealedDocuments, Secrets};
+use portolan_site_model::{Credential, CredentialView, HookCall, SitesError};
+use portolan_types::Document;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use super::{Entry, all_hooks, delete, find, put, view};
+use crate::store::{SPACE, SiteStore};
+
+/// The documents with secrets.
+pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<SealedCredential>()];
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+struct SealedCredential {
+    #[serde(flatten)]
+    shown: CredentialView,
+    sealed_value: String,
+}
+
+impl Document for SealedCredential {}
+
+impl Entry for SealedCredential {
+    const KEYS: &'static str = "sites/credentials/";
+    const KIND: &'static str = "credential";
+}
+
+impl Sealed for SealedCredential {
+    const SPACE: Space = SPACE;
+    const PREFIX: &'static str = Self::KEYS;
+
+    fn visit(&mut self, name: &str, secrets: &mut Secrets<'_>) {
+        secrets.visit(
+            || format!("the credential {name} of hooks"),
+            &Self::key(name),
+            &mut self.sealed_value,
+        );
+    }
+}
+
+impl From<SealedCredential> for CredentialView {
+    fn from(sealed: SealedCredential) -> Self {
+        sealed.shown
+    }
+}
+
+impl SealedCredential {
+    fn open(&self, key: &ClusterKey) -> Option<Zeroizing<String>> {
+        let sealed = STANDARD.decode(&self.sealed_value).ok()?;
+        let plain = key.open(&Self::key(&self.shown.name), &sealed).ok()?;
+        Some(Zeroizing::new(std::str::from_utf8(&plain).ok()?.to_owned()))
+    }
+}
+
+/// The credentials of hooks.
+pub struct Credentials(pub(crate) SiteStore);
+
+impl Credentials {
+    /// All credentials, by name.
+    pub async fn list(&self) -> Result<Vec<Stored<CredentialView>>, SitesError> {
+        let all = self
+            .0
+            .list::<SealedCredential>(SealedCredential::KEYS, Linearizable)
+            .await?;
+        Ok(all.into_iter().map(view).collect())
+    }
+
+    /// One credential, without its value.
+    pub async fn show(&self, name: &str) -> Result<Stored<CredentialView>, SitesError> {
+        find::<SealedCredential>(&self.0, name, None)
+            .await
+            .map(view)
+    }
+
+    /// One credential with its value, which must reach no reply.
+    pub async fn open(&self, name: &str) -> Result<Credential, SitesError> {
+        let sealed = find::<SealedCredential>(&self.0, name, None)
+            .await?
+            .document;
+        let value = sealed.open(&self.key()?).ok_or_else(|| {
+            SitesError::Conflict(format!(
+                "the credential {name} is sealed with another cluster key: set it again"
+            ))
+        })?;
+        let CredentialView {
+            name,
+            origin,
+            header,
+        } = sealed.shown;
+        Ok(Credential {
+            name,
+            origin,
+            header: Some(header),
+            value,
+        })
+    }
+
+    /// The credential that a call names. It is an error if that is for another server.
+    pub(crate) async fn of(&self, call: &HookCall) -> Result<Option<Credential>, SitesError> {
+        let Some(name) = &call.credential else {
+            return Ok(None);
+        };
+        let refusal = match self.open(name).await {
+            Ok(it) if it.origin == call.url()?.origin().ascii_serialization() => {
+                return Ok(Some(it));
+            }
+            Ok(it) => format!("{name} is sent only to {}", it.origin),
+            Err(SitesError::NotFound(message)) => message,
+            Err(error) => return Err(error),
+        };
+        Err(SitesError::invalid("call.credential", refusal))
+    }
+
+    /// Creates or replaces a credential. Plans that are under way use the new value.
+    pub async fn set(
+        &self,
+        credential: Credential,
+        if_match: Option<Revision>,
+    ) -> Result<Stored<CredentialView>, SitesError> {
+        let (shown, key) = (credential.check()?, self.key()?);
+        let stored = put(
+            &self.0,
+            &shown.name,
+            if_match,
+            |before: Option<&SealedCredential>| {
+                let sealed_value =
+                    match before.filter(|it| it.open(&key).as_ref() == Some(&credential.value)) {
+                        Some(same) => same.sealed_value.clone(),
+                        None => STANDARD.encode(key.seal(
+                            &SealedCredential::key(&shown.name),
+                            credential.value.as_bytes(),
+                        )),
+                    };
+                Ok(SealedCredential {
+                    shown: shown.clone(),
+                    sealed_value,
+                })
+            },
+        );
+        stored.await.map(view)
+    }
+
+    /// Deletes a credential that no hook names.
+    pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
+        for hook in all_hooks(&self.0).await? {
+            if hook
+                .call
+                .is_some_and(|it| it.credential.as_deref() == Some(name))
+            {
+                return Err(SitesError::Conflict(format!(
+                    "the hook {} sends the credential {name}: change or delete it first",
+                    hook.name
+                )));
+            }
+        }
+        delete::<SealedCredential>(&self.0, name, if_match).await
+    }
+
+    fn key(&self) -> Result<ClusterKey, SitesError> {
+        let key = self.0.member.cluster_key();
+        key.ok_or_else(|| {
+            SitesError::Unavailable(
+                "this member has no cluster key yet: it belongs to no group".into(),
+            )
+        })
+    }
+}

@@ -1,0 +1,105 @@
+//! Scheduled evacuations, drains and drills.
+
+use portolan_consensus::Consistency::Linearizable;
+use portolan_consensus::Revision;
+use portolan_consensus::documents::Stored;
+use portolan_site_model::{SitesError, Window, WindowView};
+use portolan_types::{Document, now_ms};
+use serde::{Deserialize, Serialize};
+
+use super::{Entry, check_site, delete, find, put, view};
+use crate::forecaster::Forecaster;
+use crate::store::SiteStore;
+
+/// A window, and how far its schedule has been followed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ScheduledWindow {
+    pub(crate) window: Window,
+    /// It opens at its first time after this. Milliseconds since 1970.
+    pub(crate) after_ms: u64,
+    pub(crate) last_plan: Option<u64>,
+}
+
+impl Document for ScheduledWindow {}
+
+impl Entry for ScheduledWindow {
+    const KEYS: &'static str = "sites/windows/";
+    const KIND: &'static str = "window";
+}
+
+impl From<ScheduledWindow> for WindowView {
+    fn from(scheduled: ScheduledWindow) -> Self {
+        Self {
+            next_ms: scheduled
+                .window
+                .next_after(scheduled.after_ms)
+                .unwrap_or_default(),
+            window: scheduled.window,
+            last_plan: scheduled.last_plan,
+        }
+    }
+}
+
+/// The windows of all sites.
+pub struct Windows {
+    pub(crate) store: SiteStore,
+    pub(crate) forecaster: Forecaster,
+}
+
+impl Windows {
+    /// All windows, by name.
+    pub async fn list(&self) -> Result<Vec<Stored<WindowView>>, SitesError> {
+        let all = self
+            .store
+            .list::<ScheduledWindow>(ScheduledWindow::KEYS, Linearizable)
+            .await?;
+        Ok(all.into_iter().map(view).collect())
+    }
+
+    /// One window.
+    pub async fn show(&self, name: &str) -> Result<Stored<WindowView>, SitesError> {
+        find::<ScheduledWindow>(&self.store, name, None)
+            .await
+            .map(view)
+    }
+
+    /// Creates or replaces a window. A run that has begun ends as it was planned.
+    pub async fn set(
+        &self,
+        window: Window,
+        if_match: Option<Revision>,
+    ) -> Result<Stored<WindowView>, SitesError> {
+        window.check()?;
+        check_site(&self.forecaster, "site", Some(&window.site)).await?;
+        check_site(&self.forecaster, "to", window.to.as_deref()).await?;
+        let stored = put(
+            &self.store,
+            &window.name,
+            if_match,
+            |before: Option<&ScheduledWindow>| {
+                if let Some(same) = before.filter(|it| it.window == window) {
+                    return Ok(same.clone());
+                }
+                let after_ms = now_ms();
+                // Files of the desired state keep windows that are over, and must still apply to a new group.
+                if window.next_after(after_ms)?.is_none() && !portolan_consensus::is_drafting() {
+                    return Err(SitesError::invalid(
+                        "at",
+                        format!("has passed in {}", window.time_zone),
+                    ));
+                }
+                Ok(ScheduledWindow {
+                    window: window.clone(),
+                    after_ms,
+                    last_plan: None,
+                })
+            },
+        );
+        stored.await.map(view)
+    }
+
+    /// Deletes a window. A run that has begun ends as it was planned.
+    pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
+        delete::<ScheduledWindow>(&self.store, name, if_match).await
+    }
+}

@@ -1,0 +1,84 @@
+//! The leader's work on sites.
+//!
+//! * `runner` carries the open plan out behind a `fence`, one `step` after another.
+//! * `schedule` opens and closes windows.
+//! * `readiness` evaluates whether each site can be lost, and `gauges` shows that.
+//! * `follow` keeps services and the masters that they follow at one site.
+//! * `leadership` keeps the lead away from an evacuated site.
+
+pub(crate) mod fence;
+mod follow;
+mod gauges;
+mod leadership;
+mod readiness;
+mod runner;
+mod schedule;
+mod step;
+
+use std::time::Duration;
+
+use portolan_consensus::Worker;
+use portolan_consensus::documents::LostRace as _;
+use portolan_site_model::SitesError;
+use portolan_types::now_ms;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use self::gauges::Gauges;
+use crate::sites::Sites;
+
+/// How long handovers may take to end when this member stops leading. The next leader ends what is left.
+const WIND_UP: Duration = Duration::from_secs(2);
+/// The pause after an error.
+const RETRY: Duration = Duration::from_secs(1);
+/// The longest sleep, so that a step of the wall clock is noticed.
+const IDLE: Duration = Duration::from_secs(30);
+
+pub(crate) async fn lead(sites: &Sites, term: CancellationToken, worker: Worker) {
+    let background = async {
+        tokio::join!(
+            on_change(sites, worker.part("windows"), || schedule::turn(sites)),
+            on_change(sites, worker.part("leadership"), || leadership::stay_away(
+                sites
+            )),
+            on_change(sites, worker.part("metrics"), || sites
+                .gauges
+                .update(&sites.store)),
+            readiness::run(sites, worker.part("readiness")),
+            follow::run(sites, worker.part("follow")),
+        );
+    };
+    let winds_up = async {
+        term.run_until_cancelled(Box::pin(background)).await;
+        sleep(WIND_UP).await;
+    };
+    tokio::select! {
+        () = Box::pin(runner::run(sites, &term, worker.part("plans"))) => {}
+        () = winds_up => {}
+    }
+    sites.gauges.clear();
+}
+
+/// Takes a turn whenever the documents of sites change, and at the time that the last turn has returned.
+async fn on_change<F>(sites: &Sites, worker: Worker, turn: impl Fn() -> F)
+where
+    F: Future<Output = Result<Option<u64>, SitesError>>,
+{
+    let mut changes = sites.store.watch();
+    loop {
+        let pause = pause_after(Box::pin(turn()).await, &worker);
+        let _ = timeout(pause, changes.changed()).await;
+    }
+}
+
+/// Reports the result of a turn, which is when the next one is due in milliseconds since 1970.
+fn pause_after(result: Result<Option<u64>, SitesError>, worker: &Worker) -> Duration {
+    if !result.as_ref().is_err_and(|it| it.is_lost_race()) {
+        worker.report(&result);
+    }
+    result.map_or(RETRY, |due_ms| due_ms.map_or(IDLE, until).min(IDLE))
+}
+
+fn until(at_ms: u64) -> Duration {
+    Duration::from_millis(at_ms.saturating_sub(now_ms()))
+}

@@ -1,0 +1,55 @@
+//! Keeps a former leader from acting on a plan.
+//!
+//! A member forwards its writes to whoever leads. One that was paused in the middle of a step could so move a master
+//! long after its plan was taken back. Each leader therefore writes one key before its first step, and guards all
+//! writes of its steps with that revision, in whatever domain they are.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use portolan_consensus::Consistency::Linearizable;
+use portolan_consensus::documents::guarded_put;
+use portolan_consensus::{Committer, Error, Revision, Txn, WriteHook};
+use portolan_site_model::SitesError;
+use portolan_types::{Document, MemberId};
+use serde::{Deserialize, Serialize};
+
+use crate::store::{RUNNER, SPACE, SiteStore};
+
+/// The member that carries plans out.
+#[derive(Default, Serialize, Deserialize)]
+struct Runner {
+    member: MemberId,
+}
+
+impl Document for Runner {}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Fence(Revision);
+
+impl Fence {
+    /// The key is read before the lead is confirmed, so a former leader cannot overwrite its successor's claim.
+    pub(crate) async fn claim(store: &SiteStore) -> Result<Self, SitesError> {
+        let (read, _) = store
+            .load_or_default::<Runner>(RUNNER, Linearizable)
+            .await?;
+        store.member.confirm_leadership().await?;
+        let runner = Runner {
+            member: store.member.id(),
+        };
+        store
+            .commit(guarded_put(RUNNER, read, &runner))
+            .await
+            .map(Self)
+    }
+}
+
+impl WriteHook for Fence {
+    fn write<'a>(
+        &'a self,
+        txn: Txn,
+        next: Committer<'a>,
+    ) -> BoxFuture<'a, Result<Revision, Error>> {
+        Box::pin(next.commit(Arc::new(txn.guard(SPACE, RUNNER, self.0))))
+    }
+}

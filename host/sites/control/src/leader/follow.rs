@@ -1,0 +1,78 @@
+//! Keeps services and the masters that they follow at one site.
+//!
+//! Each domain stores what it needs to know of the other, and decides alone. So neither waits for the other when a site
+//! dies: a cluster knows beforehand which site will take the lines.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use portolan_consensus::Worker;
+use portolan_site_model::{ClusterName, Followers, SitesError};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::sites::Sites;
+
+/// How often the domains are compared while a service follows a cluster, and while none does.
+const OFTEN: Duration = Duration::from_millis(200);
+const RARELY: Duration = Duration::from_secs(2);
+/// A handover that fails may have stalled writes, so it is not tried again at once.
+const AFTER_FAILURE: Duration = Duration::from_secs(15);
+const CLUSTERS_AT_ONCE: usize = 16;
+
+type AllFollowers = BTreeMap<ClusterName, Followers>;
+
+pub(super) async fn run(sites: &Sites, worker: Worker) {
+    let (latest, mut known) = watch::channel(AllFollowers::new());
+    let exchanges = async {
+        loop {
+            if sites.store.is_upgraded() {
+                worker.report(&exchange(sites).await.map(|it| latest.send_replace(it)));
+            }
+            let pause = if latest.borrow().is_empty() {
+                RARELY
+            } else {
+                OFTEN
+            };
+            sleep(pause).await;
+        }
+    };
+    let handovers = async {
+        while known.changed().await.is_ok() {
+            let mut stranded = known.borrow_and_update().clone();
+            stranded.retain(|_, it| !it.down.is_empty());
+            let joined =
+                stream::iter(stranded).map(|(cluster, followers)| join(sites, cluster, followers));
+            let stalled: Vec<bool> = joined.buffer_unordered(CLUSTERS_AT_ONCE).collect().await;
+            sleep(if stalled.contains(&true) {
+                AFTER_FAILURE
+            } else {
+                RARELY
+            })
+            .await;
+        }
+    };
+    tokio::join!(exchanges, handovers);
+}
+
+/// Tells each domain where the other is.
+pub(super) async fn exchange(sites: &Sites) -> Result<AllFollowers, SitesError> {
+    let (traffic, data) = (&sites.forecaster.traffic, &sites.forecaster.data);
+    let followers = traffic.followers().await?;
+    traffic.follow(&data.follow(&followers).await?).await?;
+    Ok(followers)
+}
+
+/// Returns whether writes were stalled in vain.
+async fn join(sites: &Sites, cluster: ClusterName, followers: Followers) -> bool {
+    let handovers = sites
+        .forecaster
+        .data
+        .join_followers(&cluster, &followers)
+        .await;
+    for error in &handovers.errors {
+        tracing::debug!(cluster, %error, "a master stays away from the services that follow it");
+    }
+    !handovers.errors.is_empty() && !handovers.stalls.is_empty()
+}

@@ -1,0 +1,52 @@
+//! Keeps the group's leader away from an evacuated site, whose members may be switched off at any moment.
+
+use portolan_consensus::Consistency::Stale;
+use portolan_site_model::{Phase, SitesError};
+use portolan_types::now_ms;
+
+use crate::quorum::{members_at, without};
+use crate::sites::Sites;
+
+/// When a leader that has found no successor looks again.
+const LOOK_AGAIN_MS: u64 = 5_000;
+
+/// Hands the lead over if this member is at the site, to the site `to` if that has a voter. Says who leads then.
+pub(super) async fn leave(
+    sites: &Sites,
+    site: &str,
+    to: Option<&str>,
+) -> Result<String, SitesError> {
+    let (member, all) = (&sites.store.member, sites.forecaster.traffic.sites().await?);
+    let mut leader = member.id();
+    let quorum = without(&member.view(), &all, members_at(&all, site), 0);
+    if quorum.lost.contains(&leader) {
+        let preferred = to.map(|to| members_at(&all, to)).unwrap_or_default();
+        // A voter without a site is a witness, and may be too small to lead.
+        let best = quorum
+            .left
+            .iter()
+            .min_by_key(|id| (!preferred.contains(id), quorum.unplaced.contains(id)));
+        if let Some(best) = best {
+            leader = member.membership().hand_over(Some(*best)).await?;
+        }
+    }
+    Ok(match quorum.is_kept {
+        true => format!("member {leader} leads"),
+        false => format!(
+            "member {leader} leads; keep the members at {site} running, because the quorum needs them"
+        ),
+    })
+}
+
+/// A member at an evacuated site still votes, and may win an election.
+pub(super) async fn stay_away(sites: &Sites) -> Result<Option<u64>, SitesError> {
+    let (_, state) = sites.store.state(Stale).await?;
+    let Some(out) = state
+        .evacuation
+        .filter(|it| it.is_complete && it.phases.contains(&Phase::Leadership))
+    else {
+        return Ok(None);
+    };
+    leave(sites, &out.site, out.to.as_deref()).await?;
+    Ok(Some(now_ms() + LOOK_AGAIN_MS))
+}

@@ -1,0 +1,111 @@
+//! Evaluates, again and again, whether each site could be lost.
+
+use std::time::Duration;
+
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::Worker;
+use portolan_consensus::documents::guarded_put;
+use portolan_site_model::{Readiness, SitesError};
+use portolan_types::now_ms;
+use tokio::time::{Instant, sleep};
+
+use crate::forecaster::loss_of;
+use crate::sites::Sites;
+use crate::store::{READINESS, StoredReadiness};
+
+/// A new leader may have been elected because a site has died.
+const FIRST_PAUSE: Duration = Duration::from_secs(2);
+const INTERVAL: Duration = Duration::from_secs(5);
+/// In a large installation, the pause is so many times as long as an evaluation, up to the longest.
+const REST: u32 = 20;
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+const KEPT_RISKS: usize = 10;
+
+pub(super) async fn run(sites: &Sites, worker: Worker) {
+    let (mut pause, mut last) = (FIRST_PAUSE, Vec::new());
+    loop {
+        sleep(pause).await;
+        let began = Instant::now();
+        if sites.store.is_upgraded() {
+            worker.report(&Box::pin(update(sites, &mut last)).await);
+        }
+        pause = (began.elapsed() * REST).clamp(INTERVAL, LONGEST_PAUSE);
+    }
+}
+
+/// `last` is what the evaluation before has found.
+async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<(), SitesError> {
+    let found = evaluate(sites).await?;
+    let (read, before) = sites
+        .store
+        .load_or_default::<StoredReadiness>(READINESS, Stale)
+        .await?;
+    let settled = found.iter().filter_map(|now| {
+        let [stored, last] =
+            [&before.sites, &*last].map(|all| all.iter().find(|it| it.site == now.site));
+        settle(stored, last, now)
+    });
+    let after = StoredReadiness {
+        sites: settled.collect(),
+    };
+    *last = found;
+    if after != before {
+        sites
+            .store
+            .commit(guarded_put(READINESS, read, &after))
+            .await?;
+    }
+    Ok(())
+}
+
+/// Nothing while there is only one site, or one is out of service: that no other can be lost then is no news.
+async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
+    let (all, (_, state)) = (
+        sites.forecaster.sites().await?,
+        sites.store.state(Stale).await?,
+    );
+    let mut found = Vec::new();
+    if all.len() < 2 || state.evacuation.is_some() {
+        return Ok(found);
+    }
+    for site in all {
+        let mut risks = sites
+            .forecaster
+            .one(&loss_of(&site.name), false)
+            .await?
+            .risks;
+        let count = risks.len();
+        risks.truncate(KEPT_RISKS);
+        found.push(Readiness {
+            site: site.name,
+            count,
+            risks,
+            since_ms: now_ms(),
+        });
+    }
+    Ok(found)
+}
+
+/// What to store. A site is at risk from the second evaluation that says so, and unknown after the first. Figures that
+/// change within the messages cost no write.
+fn settle(
+    stored: Option<&Readiness>,
+    last: Option<&Readiness>,
+    now: &Readiness,
+) -> Option<Readiness> {
+    let causes = |it: &Readiness| {
+        (
+            it.count,
+            Vec::from_iter(it.risks.iter().map(|it| (it.kind, it.subject.clone()))),
+        )
+    };
+    match stored {
+        Some(stored) if causes(stored) == causes(now) => Some(stored.clone()),
+        Some(stored) if stored.count > 0 && now.count > 0 => Some(Readiness {
+            since_ms: stored.since_ms,
+            ..now.clone()
+        }),
+        _ if now.count > 0 && last.is_none_or(|it| it.count == 0) => None,
+        _ => Some(now.clone()),
+    }
+}

@@ -1,0 +1,124 @@
+//! Opens windows when they are due, and returns their sites when they close.
+
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::documents::{Stored, guarded_put};
+use portolan_site_model::{Direction, Plan, PlanState, SitesError, WindowAction};
+use portolan_types::now_ms;
+
+use crate::catalogue::{Entry as _, ScheduledWindow};
+use crate::sites::Sites;
+
+/// A window opens late for as long as it lasts, within these bounds. After that, nobody expects it any more.
+const LEAST_GRACE_MS: u64 = 60_000;
+const MOST_GRACE_MS: u64 = 600_000;
+
+/// Returns when the next window opens or closes.
+pub(super) async fn turn(sites: &Sites) -> Result<Option<u64>, SitesError> {
+    let mut times = Vec::from_iter(close(sites).await?);
+    for stored in sites
+        .store
+        .list::<ScheduledWindow>(ScheduledWindow::KEYS, Stale)
+        .await?
+    {
+        match stored
+            .document
+            .window
+            .next_after(stored.document.after_ms)?
+        {
+            Some(due_ms) if due_ms <= now_ms() => open(sites, stored, due_ms).await?,
+            due_ms => times.extend(due_ms),
+        }
+    }
+    Ok(times.into_iter().min())
+}
+
+/// The window and its plan are stored together, so no leader opens it twice.
+async fn open(
+    sites: &Sites,
+    stored: Stored<ScheduledWindow>,
+    due_ms: u64,
+) -> Result<(), SitesError> {
+    let window = stored.document.window;
+    let mut draft = sites
+        .plans
+        .draft(&window.site, Direction::Evacuate, &window.request())
+        .await?;
+    let plan = &mut draft.progress.plan;
+    plan.window = Some(window.name.clone());
+    plan.is_drill = window.action == WindowAction::Drill;
+    plan.return_at_ms = window.duration_ms.map(|it| due_ms + it);
+    // A window takes no other plan back.
+    plan.rolls_back = None;
+    let grace_ms = window
+        .duration_ms
+        .unwrap_or(MOST_GRACE_MS)
+        .clamp(LEAST_GRACE_MS, MOST_GRACE_MS);
+    let is_missed = now_ms() > due_ms + grace_ms;
+    if is_missed {
+        draft
+            .progress
+            .refuse("the group had no leader when the window opened".into());
+    } else if let Err(refusal) = draft.start(&actor(&window.name)) {
+        draft.progress.refuse(refusal.to_string());
+    }
+    let key = ScheduledWindow::key(&window.name);
+    // Openings that were missed in a row leave one report, and do not hide one that is due now.
+    let after_ms = if is_missed {
+        now_ms() - grace_ms
+    } else {
+        now_ms()
+    };
+    let opened = ScheduledWindow {
+        window,
+        after_ms,
+        last_plan: Some(draft.progress.plan.id),
+    };
+    sites
+        .plans
+        .save(guarded_put(&key, stored.modified, &opened), draft)
+        .await
+        .map(drop)
+}
+
+async fn close(sites: &Sites) -> Result<Option<u64>, SitesError> {
+    let (_, state) = sites.store.state(Stale).await?;
+    let id = state.open_plan.or(state.evacuation.map(|it| it.plan));
+    let Some(plan) = sites.store.plan_if(id).await? else {
+        return Ok(None);
+    };
+    let due_ms = returns_at(&plan);
+    let Some(window) = plan
+        .window
+        .as_ref()
+        .filter(|_| due_ms.is_some_and(|it| it <= now_ms()))
+    else {
+        return Ok(due_ms);
+    };
+    let is_unchanged = |now: &Plan| match *now == plan {
+        true => Ok(()),
+        false => Err(SitesError::Unavailable(format!(
+            "plan {} has changed meanwhile",
+            plan.id
+        ))),
+    };
+    sites
+        .plans
+        .roll_back(plan.id, &actor(window), is_unchanged)
+        .await?;
+    Ok(None)
+}
+
+/// When the site of a plan returns by itself. A plan that is moving ends first, and a paused one is its operator's.
+fn returns_at(plan: &Plan) -> Option<u64> {
+    match plan.state {
+        _ if plan.undone_by.is_some() => None,
+        PlanState::Failed if plan.is_drill => Some(0),
+        PlanState::Done if plan.is_drill => plan.return_at_ms.or(Some(0)),
+        PlanState::Done | PlanState::Failed | PlanState::AwaitingApproval => plan.return_at_ms,
+        _ => None,
+    }
+}
+
+fn actor(window: &str) -> String {
+    format!("the window {window}")
+}

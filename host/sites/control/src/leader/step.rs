@@ -1,0 +1,286 @@
+//! Does what one step of a plan says, again and again until it succeeds, fails for good, or is stopped.
+
+use std::time::Duration;
+
+use portolan_consensus::{Revision, Txn};
+use portolan_site_model::{Direction, Phase, Plan, Services, SitesError, Step, StepKind};
+use portolan_types::now_ms;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::{follow, leadership, until};
+use crate::caller::Attempt;
+use crate::forecaster::{objection, with_others};
+use crate::progress::{Findings, StepEnd};
+use crate::sites::Sites;
+use crate::store::put_forecast;
+
+/// The first and the longest pause between two attempts: of Portolan's own steps, and of calls. It doubles.
+const OWN_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+const CALL_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+const CALL_ATTEMPTS: u32 = 3;
+/// How long the check of an evacuation waits for a risk to pass. A new leader does not know everything at once.
+const CHECK_PATIENCE: Duration = Duration::from_secs(20);
+/// Providers that were asked for a forecast so lately are not asked again.
+const FRESH_MS: u64 = 10_000;
+/// Resolvers count whole seconds, and may serve an answer during the one in which its TTL is 0.
+const TTL_ROUNDING: Duration = Duration::from_secs(1);
+/// How often a step says what it waits for.
+const NOTE_EVERY: Duration = Duration::from_secs(2);
+
+/// A step that has begun.
+pub(super) struct StepRun<'a> {
+    pub(super) sites: &'a Sites,
+    pub(super) plan: &'a Plan,
+    pub(super) index: usize,
+    /// The revision at which its beginning was stored.
+    pub(super) fence: Revision,
+    pub(super) stop: &'a CancellationToken,
+    pub(super) findings: Findings,
+}
+
+impl<'a> StepRun<'a> {
+    fn step(&self) -> &'a Step {
+        &self.plan.steps[self.index]
+    }
+
+    pub(super) async fn until_ended(&mut self) -> StepEnd {
+        let (kind, stop, began) = (self.step().kind, self.stop, Instant::now());
+        let (mut pause, longest_pause) = if kind == StepKind::Call {
+            CALL_PAUSES
+        } else {
+            OWN_PAUSES
+        };
+        let (mut attempts, mut noted) = (0, (began, String::new()));
+        loop {
+            attempts += 1;
+            let result = match kind {
+                // What changes something is not dropped halfway, or it might overtake the step that undoes it.
+                StepKind::MoveLines | StepKind::MoveMasters | StepKind::Call => {
+                    Some(self.attempt().await)
+                }
+                _ => stop.run_until_cancelled(self.attempt()).await,
+            };
+            let error = match result {
+                Some(Ok(())) => return StepEnd::Done,
+                Some(Err(error)) if !stop.is_cancelled() => error,
+                _ => return StepEnd::Interrupted,
+            };
+            let reason = error.to_string();
+            if !error.is_transient() || self.is_spent(attempts, began.elapsed()) {
+                return StepEnd::Failed(reason);
+            }
+            if noted.0.elapsed() >= NOTE_EVERY && noted.1 != reason {
+                let note = self.sites.store.change(self.plan.id, |it| {
+                    it.plan.steps[self.index].note = Some(reason.clone())
+                });
+                // The step goes on without its note.
+                let _ = note.await;
+                noted = (Instant::now(), reason);
+            }
+            if stop.run_until_cancelled(sleep(pause)).await.is_none() {
+                return StepEnd::Interrupted;
+            }
+            pause = longest_pause.min(2 * pause);
+        }
+    }
+
+    fn is_spent(&self, attempts: u32, elapsed: Duration) -> bool {
+        let (step, timeout) = (
+            self.step(),
+            Duration::from_millis(self.plan.step_timeout_ms),
+        );
+        match step.hook.as_ref().and_then(|it| it.call.as_ref()) {
+            Some(call) => attempts >= call.attempts.unwrap_or(CALL_ATTEMPTS),
+            None if step.kind == StepKind::Check
+                && self.plan.direction() == Direction::Evacuate =>
+            {
+                elapsed >= timeout.min(CHECK_PATIENCE)
+            }
+            None => elapsed >= timeout,
+        }
+    }
+
+    async fn attempt(&mut self) -> Result<(), SitesError> {
+        let (forecaster, scenario) = (&self.sites.forecaster, &self.plan.scenario);
+        match self.step().kind {
+            StepKind::Check => self.check().await,
+            StepKind::MoveLines => {
+                self.check_successor().await?;
+                forecaster.traffic.move_lines(scenario).await
+            }
+            StepKind::VerifyAnswers => self.verify_answers().await,
+            StepKind::WaitTtl => self.wait_ttl().await,
+            StepKind::MoveMasters => self.move_masters().await,
+            StepKind::MoveLeadership => {
+                self.findings.note = Some(
+                    leadership::leave(self.sites, &scenario.site, scenario.to.as_deref()).await?,
+                );
+                Ok(())
+            }
+            StepKind::Verify => self.verify().await,
+            StepKind::Call | StepKind::Approval => self.call().await,
+        }
+    }
+
+    /// The other sites may have failed while the plan was paused, or waited for a person.
+    async fn check_successor(&self) -> Result<(), SitesError> {
+        match self
+            .sites
+            .forecaster
+            .check_successor(&self.plan.scenario)
+            .await
+        {
+            Err(SitesError::Conflict(reason)) => Err(SitesError::Unavailable(reason)),
+            result => result,
+        }
+    }
+
+    async fn check(&self) -> Result<(), SitesError> {
+        let Self { sites, plan, .. } = *self;
+        self.check_successor().await?;
+        for step in &plan.steps {
+            if let Some(call) = step.hook.as_ref().and_then(|it| it.call.as_ref()) {
+                let usable = sites
+                    .credentials
+                    .of(call)
+                    .await
+                    .and_then(|_| sites.caller.reach(call));
+                if let Some(error) = usable.err().filter(|it| !it.is_transient()) {
+                    return Err(SitesError::Conflict(format!(
+                        "the hook {} cannot be called: {error}",
+                        step.name()
+                    )));
+                }
+            }
+        }
+        let shown = sites.store.forecast(plan.id).await?;
+        let is_fresh = shown
+            .as_ref()
+            .is_some_and(|it| it.risks.is_empty() && now_ms() < it.at_ms + FRESH_MS);
+        let forecast = sites.forecaster.one(&plan.scenario, !is_fresh).await?;
+        let objection = objection(plan, &forecast);
+        // The report compares with what the operator has seen, unless that could not have been carried out.
+        if shown.is_none_or(|it| !it.risks.is_empty() && objection.is_none()) {
+            sites
+                .store
+                .commit(put_forecast(Txn::new(), plan.id, forecast))
+                .await?;
+        }
+        objection.map_or(Ok(()), |it| Err(SitesError::Unavailable(it)))
+    }
+
+    async fn verify_answers(&mut self) -> Result<(), SitesError> {
+        let services = match self.step().phase {
+            Some(Phase::Data) => follow::exchange(self.sites)
+                .await
+                .map(|_| Services::Following)?,
+            _ => Services::Independent,
+        };
+        let ttl = self
+            .sites
+            .forecaster
+            .traffic
+            .verify(&self.plan.scenario, services, self.plan.force)
+            .await?;
+        self.findings.ttl = Some(if ttl.is_zero() {
+            ttl
+        } else {
+            ttl + TTL_ROUNDING
+        });
+        Ok(())
+    }
+
+    async fn wait_ttl(&self) -> Result<(), SitesError> {
+        let step = self.step();
+        let until_ms = match step.until_ms {
+            Some(until_ms) => until_ms,
+            // The verification was skipped.
+            None => {
+                let lines = self
+                    .sites
+                    .store
+                    .forecast(self.plan.id)
+                    .await?
+                    .map(|it| it.lines);
+                let longest_ms = lines.iter().flatten().map(|it| it.old_answer_ms()).max();
+                step.started_ms.unwrap_or_else(now_ms) + longest_ms.unwrap_or(0)
+            }
+        };
+        sleep(until(until_ms)).await;
+        Ok(())
+    }
+
+    async fn move_masters(&mut self) -> Result<(), SitesError> {
+        self.check_successor().await?;
+        let data = &self.sites.forecaster.data;
+        let moved = data
+            .move_masters(&self.plan.scenario, self.plan.force, self.stop)
+            .await;
+        self.findings.stalls.extend(moved.stalls);
+        let Some(worst) = moved.errors.iter().min_by_key(|it| it.is_transient()) else {
+            return match self.stop.is_cancelled() {
+                true => Err(SitesError::Unavailable("stopped".into())),
+                false => Ok(()),
+            };
+        };
+        let reason = with_others(&worst.to_string(), moved.errors.len() - 1);
+        Err(if worst.is_transient() {
+            SitesError::Unavailable(reason)
+        } else {
+            SitesError::Conflict(reason)
+        })
+    }
+
+    async fn verify(&mut self) -> Result<(), SitesError> {
+        let (traffic, data) = (&self.sites.forecaster.traffic, &self.sites.forecaster.data);
+        let (scenario, force) = (&self.plan.scenario, self.plan.force);
+        traffic
+            .verify(scenario, Services::Independent, force)
+            .await?;
+        if self
+            .plan
+            .steps
+            .iter()
+            .any(|it| it.kind == StepKind::MoveMasters)
+        {
+            traffic.verify(scenario, Services::Following, force).await?;
+            data.verify(scenario, force).await?;
+        }
+        if let Some(forecast) = self.sites.store.forecast(self.plan.id).await? {
+            let lines = traffic.differences(&forecast.lines).await?;
+            self.findings.differences =
+                [lines, data.differences(&forecast.masters).await?].concat();
+        }
+        Ok(())
+    }
+
+    async fn call(&self) -> Result<(), SitesError> {
+        let Self {
+            sites,
+            plan,
+            index,
+            fence,
+            ..
+        } = *self;
+        let hook = self.step().hook.as_ref();
+        let Some((hook, call)) = hook.and_then(|hook| Some((hook, hook.call.as_ref()?))) else {
+            return Err(SitesError::Conflict("the step has no call".into()));
+        };
+        let credential = sites.credentials.of(call).await?;
+        sites.store.member.confirm_leadership().await?;
+        sites
+            .caller
+            .send(
+                call,
+                Attempt {
+                    plan,
+                    index,
+                    fence,
+                    timeout: hook.timeout(),
+                    credential,
+                },
+            )
+            .await
+    }
+}

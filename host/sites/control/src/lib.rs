@@ -1,0 +1,30 @@
+//! Moves whole sites, traffic and data together, and says beforehand what would happen.
+//!
+//! It reaches DNS steering and the clusters through the ports of `portolan-site-model`. Requests only change the store,
+//! on any member; the leader acts on what is stored.
+//!
+//! * `sites`: [`Sites`] builds and runs the parts.
+//! * `leader`: carries plans out, opens and closes windows, evaluates readiness, and keeps traffic with its data.
+//! * `plans`: [`Plans`] makes plans and takes operators' actions. `progress` has the rules of both sides (pure).
+//! * `forecaster`, `quorum`: join the forecasts of both domains with that of the group.
+//! * `catalogue`: hooks, their credentials, and windows. `caller` sends the requests of hooks.
+//! * `store`: the documents.
+
+#![forbid(unsafe_code)]
+
+mod caller;
+mod catalogue;
+mod forecaster;
+mod leader;
+mod plans;
+mod progress;
+mod quorum;
+mod sites;
+mod store;
+#[cfg(test)]
+mod tests;
+
+pub use caller::HookCaller;
+pub use catalogue::{Credentials, Hooks, SEALED, Windows};
+pub use plans::Plans;
+pub use sites::{Ports, Sites};

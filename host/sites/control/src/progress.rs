@@ -1,0 +1,345 @@
+//! How a plan goes from state to state, and when a site counts as out of service. Pure.
+//!
+//! One plan is open at a time, and one site is out of service at a time. A phase is recorded before its first step
+//! runs, so a return undoes all that may have happened.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use portolan_site_model::{
+    Direction, Evacuation, Phase, Plan, PlanAction, PlanState, SiteChange, SitesError, Stall,
+    StepKind, StepState, is_same_site,
+};
+use portolan_types::{Document, MemberId};
+use serde::{Deserialize, Serialize};
+
+/// A report names so many differences, and counts the others.
+const MAX_DIFFERENCES: usize = 100;
+
+/// What holds for all sites.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SitesState {
+    /// The id of the newest plan.
+    pub(crate) last_plan: u64,
+    /// The plan that has begun and not ended.
+    pub(crate) open_plan: Option<u64>,
+    pub(crate) evacuation: Option<Evacuation>,
+}
+
+impl Document for SitesState {}
+
+/// What a step has found, whether it has succeeded or not.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    pub(crate) note: Option<String>,
+    /// How long the next step waits for resolvers.
+    pub(crate) ttl: Option<Duration>,
+    pub(crate) stalls: Vec<Stall>,
+    pub(crate) differences: Vec<String>,
+}
+
+/// How a step has ended.
+#[derive(Debug)]
+pub(crate) enum StepEnd {
+    Done,
+    /// Its plan was paused or taken back.
+    Interrupted,
+    Failed(String),
+}
+
+/// A plan and the state, which change together.
+pub(crate) struct Progress {
+    pub(crate) state: SitesState,
+    pub(crate) plan: Plan,
+    now_ms: u64,
+}
+
+impl Progress {
+    pub(crate) fn new(state: SitesState, plan: Plan, now_ms: u64) -> Self {
+        Self {
+            state,
+            plan,
+            now_ms,
+        }
+    }
+
+    pub(crate) fn record(&mut self, text: String) {
+        self.plan.record(self.now_ms, text);
+    }
+
+    /// An error unless the plan could start now.
+    pub(crate) fn admit(&self) -> Result<(), SitesError> {
+        let (plan, site) = (&self.plan, &self.plan.scenario.site);
+        let extends_drain = |out: &Evacuation| {
+            plan.scenario.change == SiteChange::Evacuation
+                && !out.phases.contains(&Phase::Data)
+                && plan.window.is_none()
+        };
+        let refusal = match (
+            &self.state.evacuation,
+            plan.direction(),
+            self.state.open_plan,
+        ) {
+            (Some(out), Direction::Evacuate, _) if !is_same_site(&out.site, site) => format!(
+                "{} is out of service, and two sites cannot be at once: return it first",
+                out.site
+            ),
+            (_, _, Some(open)) if plan.rolls_back != Some(open) => {
+                format!("plan {open} has not ended: let it finish, or take it back")
+            }
+            (Some(out), Direction::Evacuate, None) if !extends_drain(out) => {
+                format!("{site} is out of service already, by plan {}", out.plan)
+            }
+            (out, Direction::Return, _)
+                if !out.as_ref().is_some_and(|it| is_same_site(&it.site, site)) =>
+            {
+                format!("{site} is not evacuated")
+            }
+            _ => return Ok(()),
+        };
+        Err(SitesError::Conflict(refusal))
+    }
+
+    /// Starts the plan. `undone` is the one that it undoes.
+    pub(crate) fn start(&mut self, by: &str, undone: Option<&mut Plan>) -> Result<(), SitesError> {
+        self.admit()?;
+        if let Some(undone) = undone {
+            undone.undone_by = Some(self.plan.id);
+            if self.plan.rolls_back == Some(undone.id) {
+                take_back(undone, by, self.now_ms);
+            }
+        }
+        (self.plan.state, self.state.open_plan) = (PlanState::Running, Some(self.plan.id));
+        self.record(format!("started by {by}"));
+        Ok(())
+    }
+
+    /// Ends a plan that has changed nothing.
+    pub(crate) fn refuse(&mut self, reason: String) {
+        self.record(format!("refused: {reason}"));
+        self.plan.reason = Some(reason);
+        self.close(PlanState::Refused);
+    }
+
+    /// Takes back a plan that has nothing to undo.
+    pub(crate) fn abandon(&mut self, by: &str) {
+        take_back(&mut self.plan, by, self.now_ms);
+        self.close(PlanState::RolledBack);
+    }
+
+    fn close(&mut self, state: PlanState) {
+        self.plan.state = state;
+        self.state.open_plan.take_if(|open| *open == self.plan.id);
+    }
+
+    /// Begins the current step of a running plan, on the leader `member`.
+    pub(crate) fn begin_step(&mut self, member: MemberId) {
+        let Some((index, _)) = self
+            .plan
+            .current()
+            .filter(|_| self.plan.state == PlanState::Running)
+        else {
+            return;
+        };
+        let step = &mut self.plan.steps[index];
+        let is_taken_over = step.state == StepState::Running;
+        (step.state, step.note, step.ended_ms) = (StepState::Running, None, None);
+        step.attempts += 1;
+        step.started_ms.get_or_insert(self.now_ms);
+        if let Some(hook) = step
+            .hook
+            .as_ref()
+            .filter(|_| step.kind == StepKind::Approval)
+        {
+            step.until_ms = Some(self.now_ms + millis(hook.timeout()));
+            step.note.clone_from(&hook.approval);
+            self.plan.state = PlanState::AwaitingApproval;
+        }
+        let (name, phase, kind) = (step.name(), step.phase, step.kind);
+        self.record(match (is_taken_over, kind) {
+            (true, StepKind::MoveMasters) => {
+                format!("member {member} continues {name}; the stalls until now are not known")
+            }
+            (true, _) => format!("member {member} continues {name}"),
+            (false, _) => format!("{name} begins"),
+        });
+        if let Some(phase) = phase {
+            self.enter(phase);
+        }
+    }
+
+    fn enter(&mut self, phase: Phase) {
+        let plan = &self.plan;
+        if plan.direction() == Direction::Evacuate {
+            let before = self.state.evacuation.take();
+            let (mut phases, since_ms) = before.map_or((BTreeSet::new(), self.now_ms), |it| {
+                (it.phases, it.since_ms)
+            });
+            phases.insert(phase);
+            let (site, to) = (plan.scenario.site.clone(), plan.scenario.to.clone());
+            self.state.evacuation = Some(Evacuation {
+                site,
+                to,
+                plan: plan.id,
+                order: plan.order,
+                phases,
+                is_complete: false,
+                since_ms,
+            });
+        } else if let Some(evacuation) = &mut self.state.evacuation {
+            evacuation.is_complete = false;
+        }
+    }
+
+    /// Records the end of a step. The plan may have been paused or taken back while it ran.
+    pub(crate) fn end_step(&mut self, index: usize, end: &StepEnd, findings: &Findings) {
+        self.report(findings);
+        if let Some((ttl, next)) = findings.ttl.zip(self.plan.steps.get_mut(index + 1)) {
+            next.until_ms = Some(self.now_ms + millis(ttl));
+        }
+        let name = self.plan.steps[index].name();
+        match end {
+            StepEnd::Done => {
+                self.record(format!("{name} is done"));
+                self.pass(index, StepState::Done, findings.note.clone());
+            }
+            StepEnd::Interrupted => self.plan.steps[index].state = StepState::Pending,
+            StepEnd::Failed(reason) => self.fail(index, reason),
+        }
+    }
+
+    fn report(&mut self, findings: &Findings) {
+        let report = &mut self.plan.report;
+        let stalls = findings.stalls.iter().chain(&report.longest_stall);
+        report.longest_stall = stalls.max_by_key(|it| it.duration_ms).cloned();
+        report
+            .differences
+            .extend(findings.differences.iter().take(MAX_DIFFERENCES).cloned());
+        if let more @ 1.. = findings.differences.len().saturating_sub(MAX_DIFFERENCES) {
+            report.differences.push(format!("{more} more differences"));
+        }
+    }
+
+    fn is_open(&self) -> bool {
+        self.state.open_plan == Some(self.plan.id)
+    }
+
+    /// Leaves a step behind, and ends the plan after its last one.
+    fn pass(&mut self, index: usize, state: StepState, note: Option<String>) {
+        let step = &mut self.plan.steps[index];
+        (step.state, step.note, step.ended_ms) = (state, note, Some(self.now_ms));
+        if self.plan.current().is_some() || !self.is_open() {
+            return;
+        }
+        self.close(PlanState::Done);
+        let site = self.plan.scenario.site.clone();
+        match (self.plan.direction(), &mut self.state.evacuation) {
+            (Direction::Evacuate, Some(evacuation)) => {
+                evacuation.is_complete = true;
+                self.record(format!("{site} is out of service"));
+            }
+            _ => {
+                self.state.evacuation = None;
+                self.record(format!("{site} is in service again"));
+            }
+        }
+    }
+
+    fn fail(&mut self, index: usize, reason: &str) {
+        let step = &mut self.plan.steps[index];
+        (step.state, step.note, step.ended_ms) = (
+            StepState::Failed,
+            Some(reason.to_owned()),
+            Some(self.now_ms),
+        );
+        let text = format!("{} has failed: {reason}", step.name());
+        // A site that is out of service must not be forgotten there, so such a plan stays open.
+        if step.kind == StepKind::Check && self.state.evacuation.is_none() && self.is_open() {
+            return self.refuse(reason.to_owned());
+        }
+        if self.is_open() {
+            (self.plan.state, self.plan.reason) = (PlanState::Failed, Some(text.clone()));
+        }
+        self.record(text);
+    }
+
+    /// Fails an approval whose time is up.
+    pub(crate) fn expire_approval(&mut self) {
+        if let Some((index, step)) = self.plan.current()
+            && self.plan.state == PlanState::AwaitingApproval
+            && step.until_ms.is_some_and(|it| it <= self.now_ms)
+        {
+            self.fail(index, "nobody has approved it in time");
+        }
+    }
+
+    /// Takes an operator's action that concerns no other plan.
+    pub(crate) fn act(&mut self, action: PlanAction, by: &str) -> Result<(), SitesError> {
+        use PlanState::{AwaitingApproval, Failed, Paused, Running};
+        self.expire_approval();
+        let (index, step) = self
+            .plan
+            .current()
+            .ok_or_else(|| not_possible(&self.plan, action))?;
+        let (name, note) = (step.name(), step.note.clone());
+        match (action, self.plan.state) {
+            (PlanAction::Pause, Paused) | (PlanAction::Resume, Running) => {}
+            (PlanAction::Pause, state @ (Running | AwaitingApproval)) => {
+                if state == AwaitingApproval {
+                    self.plan.steps[index].state = StepState::Pending;
+                }
+                self.plan.state = Paused;
+                self.record(format!("paused by {by}"));
+            }
+            (PlanAction::Resume, Paused | Failed) => self.go_on(format!("resumed by {by}")),
+            (PlanAction::Skip, Failed)
+                if matches!(step.kind, StepKind::MoveLines | StepKind::MoveMasters) =>
+            {
+                return Err(SitesError::Conflict(format!(
+                    "{name} cannot be skipped: remove the cause and resume the plan, or take it back"
+                )));
+            }
+            (PlanAction::Skip, Failed) => {
+                self.go_on(format!("{name} is skipped by {by}"));
+                self.pass(index, StepState::Skipped, note);
+            }
+            (PlanAction::Approve, AwaitingApproval) => {
+                self.go_on(format!("{name} is approved by {by}"));
+                self.pass(index, StepState::Done, Some(format!("approved by {by}")));
+            }
+            (PlanAction::Reject, AwaitingApproval) => {
+                self.fail(index, &format!("rejected by {by}"))
+            }
+            _ => return Err(not_possible(&self.plan, action)),
+        }
+        Ok(())
+    }
+
+    fn go_on(&mut self, text: String) {
+        (self.plan.state, self.plan.reason) = (PlanState::Running, None);
+        self.record(text);
+    }
+}
+
+fn take_back(plan: &mut Plan, by: &str, now_ms: u64) {
+    plan.state = PlanState::RolledBack;
+    for step in plan
+        .steps
+        .iter_mut()
+        .filter(|it| it.state == StepState::Running)
+    {
+        step.state = StepState::Pending;
+    }
+    plan.record(now_ms, format!("taken back by {by}"));
+}
+
+pub(crate) fn not_possible(plan: &Plan, action: PlanAction) -> SitesError {
+    SitesError::Conflict(format!(
+        "`{action}` is not possible: plan {} is in the state {}",
+        plan.id, plan.state
+    ))
+}
+
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

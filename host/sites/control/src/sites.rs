@@ -1,0 +1,204 @@
+//! Builds the parts, and answers questions about whole sites.
+
+use std::sync::Arc;
+
+use portolan_consensus::Consistency::{Linearizable, Stale};
+use portolan_consensus::Member;
+use portolan_site_model::{
+    Data, Forecast, SiteView, SitesError, SitesStatus, Traffic, check_name, is_same_site,
+};
+use portolan_types::now_ms;
+use prometheus::Registry;
+use tokio_util::sync::CancellationToken;
+
+use crate::caller::HookCaller;
+use crate::catalogue::{Credentials, Entry as _, Hooks, ScheduledWindow, Windows};
+use crate::forecaster::{Forecaster, TOPIC, find, loss_of};
+use crate::leader::{self, Gauges};
+use crate::plans::Plans;
+use crate::quorum::members_at;
+use crate::store::{READINESS, SiteStore, StoredReadiness};
+
+/// How long the failed run of a window is in the status, unless the window runs again or is changed.
+const FAILED_RUN_MS: u64 = 86_400_000;
+
+/// What [`Sites`] acts through.
+pub struct Ports {
+    /// DNS steering.
+    pub traffic: Arc<dyn Traffic>,
+    /// The clusters.
+    pub data: Arc<dyn Data>,
+    /// The servers of hooks.
+    pub caller: HookCaller,
+}
+
+/// Whole sites, on this member.
+pub struct Sites {
+    /// Evacuations and returns.
+    pub plans: Plans,
+    /// The operator's own steps.
+    pub hooks: Hooks,
+    /// The secrets that those send.
+    pub credentials: Credentials,
+    /// Schedules.
+    pub windows: Windows,
+    pub(crate) store: SiteStore,
+    pub(crate) forecaster: Forecaster,
+    pub(crate) caller: HookCaller,
+    pub(crate) gauges: Gauges,
+}
+
+impl Sites {
+    /// Sites on top of a member. Nothing moves without [`Sites::run`].
+    pub fn new(
+        member: Member,
+        ports: Ports,
+        registry: &Registry,
+    ) -> Result<Arc<Self>, prometheus::Error> {
+        let store = SiteStore::new(member.clone());
+        let forecaster = Forecaster {
+            member,
+            traffic: ports.traffic,
+            data: ports.data,
+        };
+        Ok(Arc::new(Self {
+            plans: Plans {
+                store: store.clone(),
+                forecaster: forecaster.clone(),
+            },
+            hooks: Hooks {
+                store: store.clone(),
+                forecaster: forecaster.clone(),
+            },
+            credentials: Credentials(store.clone()),
+            windows: Windows {
+                store: store.clone(),
+                forecaster: forecaster.clone(),
+            },
+            store,
+            forecaster,
+            caller: ports.caller,
+            gauges: Gauges::new(registry)?,
+        }))
+    }
+
+    /// Answers other members, and does the leader's work whenever this member leads, until `shutdown`.
+    pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
+        let (member, sites) = (&self.store.member, Arc::downgrade(&self));
+        member.on_ask(TOPIC, move |question| {
+            let sites = sites.upgrade();
+            async move {
+                match sites {
+                    Some(sites) => sites.forecaster.answer(&question).await,
+                    None => Vec::new(),
+                }
+            }
+        });
+        member
+            .while_leading("sites", shutdown, |term, worker| {
+                leader::lead(&self, term, worker)
+            })
+            .await;
+    }
+
+    /// All sites, by name.
+    pub async fn list(&self) -> Result<Vec<SiteView>, SitesError> {
+        let (_, state) = self.store.state(Linearizable).await?;
+        let open = self.store.plan_if(state.open_plan).await?;
+        let (_, readiness) = self
+            .store
+            .load_or_default::<StoredReadiness>(READINESS, Stale)
+            .await?;
+        let mut sites = self.forecaster.sites().await?;
+        if let Some(out) = state
+            .evacuation
+            .as_ref()
+            .filter(|it| find(&sites, &it.site).is_err())
+        {
+            sites.push(SiteView {
+                name: out.site.clone(),
+                ..SiteView::default()
+            });
+        }
+        for site in &mut sites {
+            let is_it = |name: &str| is_same_site(name, &site.name);
+            site.readiness = readiness.sites.iter().find(|it| is_it(&it.site)).cloned();
+            site.evacuation = state.evacuation.clone().filter(|it| is_it(&it.site));
+            site.plan = open
+                .as_ref()
+                .filter(|it| is_it(&it.scenario.site))
+                .map(|it| it.id);
+        }
+        Ok(sites)
+    }
+
+    /// One site.
+    pub async fn show(&self, site: &str) -> Result<SiteView, SitesError> {
+        check_name("site", site)?;
+        find(&self.list().await?, site).cloned()
+    }
+
+    /// What would happen if a site died now, or each in turn. With `asks_providers`, their credentials are tried.
+    pub async fn check(
+        &self,
+        site: Option<&str>,
+        asks_providers: bool,
+    ) -> Result<Vec<Forecast>, SitesError> {
+        let sites = match site {
+            Some(site) => vec![self.show(site).await?],
+            None => self.list().await?,
+        };
+        let mut forecasts = Vec::new();
+        for site in sites {
+            forecasts.push(
+                self.forecaster
+                    .one(&loss_of(&site.name), asks_providers)
+                    .await?,
+            );
+        }
+        Ok(forecasts)
+    }
+
+    /// What the status reports, as this member has it.
+    pub async fn status(&self) -> Result<SitesStatus, SitesError> {
+        let (_, state) = self.store.state(Stale).await?;
+        let mut status = SitesStatus {
+            plan: self.store.plan_if(state.open_plan).await?,
+            evacuation: state.evacuation,
+            ..SitesStatus::default()
+        };
+        if let Some(out) = &status.evacuation {
+            status.evacuated_members =
+                members_at(&self.forecaster.traffic.sites().await?, &out.site);
+        } else {
+            let (_, readiness) = self
+                .store
+                .load_or_default::<StoredReadiness>(READINESS, Stale)
+                .await?;
+            status.at_risk = readiness
+                .sites
+                .into_iter()
+                .filter(|it| it.count > 0)
+                .collect();
+        }
+        for window in self
+            .store
+            .list::<ScheduledWindow>(ScheduledWindow::KEYS, Stale)
+            .await?
+        {
+            let ScheduledWindow {
+                after_ms,
+                last_plan,
+                ..
+            } = window.document;
+            let recent = last_plan
+                .filter(|id| now_ms() < after_ms + FAILED_RUN_MS && state.open_plan != Some(*id));
+            // The plan may have been dropped for newer ones.
+            let run = self.store.plan_if(recent).await.unwrap_or_default();
+            status
+                .failed_runs
+                .extend(run.filter(|it| it.reason.is_some()));
+        }
+        Ok(status)
+    }
+}

@@ -1,0 +1,191 @@
+//! The documents of sites, in the space `system`.
+
+use portolan_consensus::Consistency::{self, Linearizable};
+use portolan_consensus::documents::{Documents, Stored, encode, until_settled};
+use portolan_consensus::{Feature, Member, Revision, Space, Txn, Watch};
+use portolan_site_model::{Forecast, Plan, Readiness, SitesError};
+use portolan_types::Document;
+use serde::{Deserialize, Serialize};
+
+use crate::progress::{Progress, SitesState};
+
+pub(crate) const SPACE: Space = Space::System;
+const PREFIX: &str = "sites/";
+/// It is written with every change of any plan, so its revision guards them all.
+const STATE: &str = "sites/state";
+pub(crate) const PLANS: &str = "sites/plans/";
+pub(crate) const READINESS: &str = "sites/readiness";
+pub(crate) const RUNNER: &str = "sites/runner";
+
+/// What a stored forecast keeps at most, so that it fits into one value.
+const MAX_SERVICES: usize = 5_000;
+const MAX_MASTERS: usize = 2_000;
+const MAX_LINES_OR_RISKS: usize = 500;
+
+/// Whether each site can be lost.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredReadiness {
+    pub(crate) sites: Vec<Readiness>,
+}
+
+impl Document for StoredReadiness {}
+
+pub(crate) fn plan_key(id: u64) -> String {
+    format!("{PLANS}{id:010}")
+}
+
+pub(crate) fn forecast_key(id: u64) -> String {
+    format!("sites/forecasts/{id:010}")
+}
+
+/// Adds a plan's forecast to a transaction.
+pub(crate) fn put_forecast(txn: Txn, id: u64, mut forecast: Forecast) -> Txn {
+    forecast.risks.truncate(MAX_LINES_OR_RISKS);
+    forecast.lines.truncate(MAX_LINES_OR_RISKS);
+    forecast.masters.truncate(MAX_MASTERS);
+    let each = MAX_SERVICES / forecast.lines.len().max(1);
+    for line in &mut forecast.lines {
+        line.services.truncate(each);
+    }
+    txn.put(SPACE, forecast_key(id), encode(&forecast))
+}
+
+/// Reads and changes documents. Clones share the member.
+#[derive(Clone)]
+pub(crate) struct SiteStore {
+    pub(crate) member: Member,
+    pub(crate) documents: Documents,
+}
+
+impl SiteStore {
+    pub(crate) fn new(member: Member) -> Self {
+        Self {
+            documents: Documents::new(member.clone(), SPACE),
+            member,
+        }
+    }
+
+    pub(crate) fn is_upgraded(&self) -> bool {
+        self.member.has_feature(Feature::Evacuations)
+    }
+
+    pub(crate) fn check_upgraded(&self) -> Result<(), SitesError> {
+        match self.is_upgraded() {
+            true => Ok(()),
+            false => Err(SitesError::Conflict(
+                "moving sites needs all members to be upgraded".into(),
+            )),
+        }
+    }
+
+    /// All changes from now on.
+    pub(crate) fn watch(&self) -> Watch {
+        self.member.watch(SPACE, PREFIX, Revision::LATEST)
+    }
+
+    pub(crate) async fn commit(&self, txn: Txn) -> Result<Revision, SitesError> {
+        self.check_upgraded()?;
+        Ok(self.documents.commit(txn).await?)
+    }
+
+    /// A document and its revision; the default at revision zero if there is none.
+    pub(crate) async fn load_or_default<D: Document + Default>(
+        &self,
+        key: &str,
+        consistency: Consistency,
+    ) -> Result<(Revision, D), SitesError> {
+        let stored = self.documents.load(key, consistency).await?;
+        Ok(stored.map_or_else(
+            || (Revision::ZERO, D::default()),
+            |it| (it.modified, it.document),
+        ))
+    }
+
+    pub(crate) async fn list<D: Document>(
+        &self,
+        prefix: &str,
+        consistency: Consistency,
+    ) -> Result<Vec<Stored<D>>, SitesError> {
+        let all = self.documents.list(prefix, consistency).await?;
+        all.into_iter().map(|(_, stored)| Ok(stored?)).collect()
+    }
+
+    pub(crate) async fn state(
+        &self,
+        consistency: Consistency,
+    ) -> Result<(Revision, SitesState), SitesError> {
+        self.load_or_default(STATE, consistency).await
+    }
+
+    /// A plan as this member has it, which is at least as new as a state that was read before.
+    pub(crate) async fn plan(&self, id: u64) -> Result<Plan, SitesError> {
+        let stored = self
+            .documents
+            .load(&plan_key(id), Consistency::Stale)
+            .await?;
+        stored.map(|it| it.document).ok_or_else(|| {
+            SitesError::NotFound(format!(
+                "there is no plan {id}; `portolan site plan list` shows those that are kept"
+            ))
+        })
+    }
+
+    /// The plan with this id, if there is an id.
+    pub(crate) async fn plan_if(&self, id: Option<u64>) -> Result<Option<Plan>, SitesError> {
+        match id {
+            Some(id) => self.plan(id).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    pub(crate) async fn forecast(&self, id: u64) -> Result<Option<Forecast>, SitesError> {
+        let stored = self
+            .documents
+            .load(&forecast_key(id), Consistency::Stale)
+            .await?;
+        Ok(stored.map(|it| it.document))
+    }
+
+    /// Commits a transaction together with a plan and the state, unless the state has changed since `read`.
+    pub(crate) async fn save(
+        &self,
+        txn: Txn,
+        read: Revision,
+        progress: &Progress,
+    ) -> Result<Revision, SitesError> {
+        let txn = txn
+            .guard(SPACE, STATE, read)
+            .put(SPACE, STATE, encode(&progress.state));
+        self.commit(txn.put(SPACE, plan_key(progress.plan.id), encode(&progress.plan)))
+            .await
+    }
+
+    /// As [`Self::update`], for a change that is always possible.
+    pub(crate) async fn change(
+        &self,
+        id: u64,
+        change: impl Fn(&mut Progress) + Send + Sync,
+    ) -> Result<(Revision, Plan), SitesError> {
+        self.update(id, |progress| {
+            change(progress);
+            Ok(())
+        })
+        .await
+    }
+
+    /// Changes a plan, again if another change comes first. Returns it with its new revision.
+    pub(crate) async fn update(
+        &self,
+        id: u64,
+        change: impl Fn(&mut Progress) -> Result<(), SitesError> + Send + Sync,
+    ) -> Result<(Revision, Plan), SitesError> {
+        let change = &change;
+        until_settled(|| async move {
+            let (read, state) = self.state(Linearizable).await?;
+            let mut progress = Progress::new(state, self.plan(id).await?, portolan_types::now_ms());
+            change(&mut progress)?;
+            Ok((self.save(Txn::new(), read, &progress).await?, progress.plan))
+        })
+        .await
+    }
+}

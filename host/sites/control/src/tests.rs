@@ -1,0 +1,119 @@
+//! The real store and the leader's real work, with twins of the two domains. `tests/blackbox/sites.rs` has real ones.
+
+mod fixture;
+mod hooks;
+mod plans;
+mod quorum;
+mod twin;
+mod windows;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_consensus::testing::start_ready;
+use portolan_site_model::*;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio_util::task::AbortOnDropHandle;
+
+use self::twin::Twin;
+use crate::{HookCaller, Ports, Sites};
+
+struct Stage {
+    sites: Arc<Sites>,
+    twin: Arc<Twin>,
+    leader: Option<AbortOnDropHandle<()>>,
+    _data: tempfile::TempDir,
+}
+
+fn parsed<T: DeserializeOwned>(value: Value) -> T {
+    serde_json::from_value(value).unwrap()
+}
+
+async fn eventually<T>(look: impl AsyncFn() -> Option<T>) -> T {
+    let found = async {
+        loop {
+            match look().await {
+                Some(found) => return found,
+                None => tokio::time::sleep(Duration::from_millis(10)).await,
+            }
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(90), found)
+        .await
+        .unwrap()
+}
+
+#[track_caller]
+fn assert_refused<T>(result: Result<T, SitesError>, part: &str) {
+    let message = result.err().unwrap().to_string();
+    assert!(message.contains(part), "{message}");
+}
+
+impl Stage {
+    async fn new() -> Self {
+        let (data, twin) = (tempfile::tempdir().unwrap(), Arc::new(Twin::default()));
+        let ports = Ports {
+            traffic: twin.clone(),
+            data: twin.clone(),
+            caller: HookCaller::new(None, None).unwrap(),
+        };
+        let sites = Sites::new(start_ready(data.path()).await, ports, &Default::default()).unwrap();
+        eventually(async || sites.store.is_upgraded().then_some(())).await;
+        let mut stage = Self {
+            sites,
+            twin,
+            leader: None,
+            _data: data,
+        };
+        stage.lead_anew();
+        stage
+    }
+
+    /// Drops the leader's work wherever it is, and starts it with nothing but the store.
+    fn lead_anew(&mut self) {
+        self.leader = Some(AbortOnDropHandle::new(tokio::spawn(
+            self.sites.clone().run(Default::default()),
+        )));
+    }
+
+    async fn create(
+        &self,
+        site: &str,
+        direction: Direction,
+        request: Value,
+    ) -> Result<u64, SitesError> {
+        Ok(self
+            .sites
+            .plans
+            .create(site, direction, &parsed(request))
+            .await?
+            .plan
+            .id)
+    }
+
+    async fn start(&self, direction: Direction) -> u64 {
+        self.create("east", direction, json!({"apply": true}))
+            .await
+            .unwrap()
+    }
+
+    async fn act(&self, id: u64, action: PlanAction) -> Result<u64, SitesError> {
+        Ok(self.sites.plans.act(id, action, None).await?.plan.id)
+    }
+
+    async fn until(&self, id: u64, is_so: impl Fn(&Plan) -> bool) -> Plan {
+        eventually(async || self.sites.store.plan(id).await.ok().filter(&is_so)).await
+    }
+
+    /// The plan once it has stopped running, which must be in this state.
+    async fn ends(&self, id: u64, state: PlanState) -> Plan {
+        let plan = self.until(id, |it| it.state != PlanState::Running).await;
+        assert_eq!(plan.state, state, "{plan:#?}");
+        plan
+    }
+
+    async fn evacuation(&self) -> Option<Evacuation> {
+        self.sites.status().await.unwrap().evacuation
+    }
+}

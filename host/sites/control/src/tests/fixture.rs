@@ -1,0 +1,49 @@
+//! `tests/level-2.json` has the documents of feature level 2, with all their fields. Every later release reads them.
+
+use portolan_consensus::Txn;
+
+use super::*;
+use crate::leader::fence::Fence;
+use crate::store::SPACE;
+
+#[tokio::test]
+async fn the_documents_of_level_2_are_read_whole_and_their_plan_goes_on() {
+    let mut stage = Stage::new().await;
+    stage.leader = None;
+    let fixture: Value = serde_json::from_str(include_str!("../../tests/level-2.json")).unwrap();
+    let rows = fixture.as_object().unwrap().iter();
+    let txn = rows.fold(Txn::new(), |txn, (key, text)| {
+        txn.put(SPACE, key.as_str(), text.to_string())
+    });
+    let sites = &stage.sites;
+    sites.store.commit(txn).await.unwrap();
+
+    let stored = |key: &str| &fixture[format!("sites/{key}")]["document"];
+    let (view, east) = (
+        sites.plans.show(7).await.unwrap(),
+        sites.show("east").await.unwrap(),
+    );
+    assert_eq!(&json!(view.plan), stored("plans/0000000007"));
+    assert_eq!(&json!(view.forecast), stored("forecasts/0000000007"));
+    assert_eq!(json!(east.evacuation), stored("state")["evacuation"]);
+    assert_eq!(json!([east.readiness]), stored("readiness")["sites"]);
+    assert_eq!(
+        &json!(sites.hooks.show("promote").await.unwrap().document),
+        stored("hooks/promote")
+    );
+    assert_eq!(
+        json!(sites.windows.show("night").await.unwrap().document.window),
+        stored("windows/night")["window"]
+    );
+    assert_eq!(
+        sites.credentials.show("db").await.unwrap().document.header,
+        "x-key"
+    );
+    assert_refused(sites.credentials.open("db").await, "another cluster key");
+    Fence::claim(&sites.store).await.unwrap();
+
+    stage.act(7, PlanAction::Skip).await.unwrap();
+    stage.lead_anew();
+    stage.ends(7, PlanState::Done).await;
+    assert_eq!(stage.twin.moves(), ["masters: evacuation"]);
+}

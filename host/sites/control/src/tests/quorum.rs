@@ -1,0 +1,33 @@
+use portolan_consensus::{GroupView, MemberView};
+
+use super::*;
+use crate::quorum::{members_at, without};
+
+/// Whether three voters, of which 1 leads, outlive `east`.
+fn is_kept(east: &[u64], west: &[u64], silent: Option<u64>) -> bool {
+    let sites = [("east", east), ("west", west)].map(|(name, members)| TrafficSite {
+        name: name.into(),
+        members: members.iter().copied().collect(),
+        ..Default::default()
+    });
+    let member = |id| MemberView {
+        id,
+        heard_ms: Some(if silent == Some(id) { 60_000 } else { 10 }),
+        ..Default::default()
+    };
+    let view = GroupView {
+        id: 1,
+        members: (1..=4).map(member).collect(),
+        voters: vec![[1, 2, 3].into()],
+        ..Default::default()
+    };
+    without(&view, &sites, members_at(&sites, "east"), 300).is_kept
+}
+
+#[test]
+fn the_quorum_counts_voters_that_answer_and_stand_elsewhere() {
+    assert!(is_kept(&[1], &[2], None));
+    assert!(!is_kept(&[1, 3], &[2, 4], None), "a learner does not help");
+    assert!(!is_kept(&[1], &[2], Some(3)), "the witness is down");
+    assert!(is_kept(&[1, 3], &[3], None), "member 3 has another uplink");
+}

@@ -1,0 +1,137 @@
+//! Three sites, of which `east` has a line and a master.
+
+use std::collections::BTreeMap;
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use super::*;
+
+#[derive(Default)]
+pub(super) struct Twin {
+    moves: Mutex<Vec<String>>,
+    pub(super) down: Mutex<Vec<&'static str>>,
+    pub(super) risks: Mutex<Vec<Risk>>,
+    pub(super) ttl: Mutex<Duration>,
+    /// Why the master cannot leave.
+    pub(super) obstacle: Mutex<Option<fn() -> SitesError>>,
+}
+
+impl Twin {
+    /// What has moved since the last call.
+    pub(super) fn moves(&self) -> Vec<String> {
+        std::mem::take(&mut self.moves.lock())
+    }
+}
+
+#[async_trait]
+impl Traffic for Twin {
+    async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError> {
+        let site = |name: &'static str| TrafficSite {
+            name: name.into(),
+            is_healthy: !self.down.lock().contains(&name),
+            ..Default::default()
+        };
+        Ok(["east", "north", "west"].map(site).into())
+    }
+
+    async fn forecast(
+        &self,
+        scenario: &Scenario,
+        _: &QuorumForecast,
+        _: &DataForecast,
+        _: bool,
+    ) -> Result<TrafficForecast, SitesError> {
+        let risks = if scenario.site == "east" {
+            self.risks.lock().clone()
+        } else {
+            vec![]
+        };
+        Ok(TrafficForecast {
+            lines: vec![LineMove {
+                line: "CT".into(),
+                ..Default::default()
+            }],
+            risks,
+        })
+    }
+
+    async fn move_lines(&self, scenario: &Scenario) -> Result<(), SitesError> {
+        self.moves
+            .lock()
+            .push(format!("lines: {}", scenario.change));
+        Ok(())
+    }
+
+    async fn verify(&self, _: &Scenario, _: Services, _: bool) -> Result<Duration, SitesError> {
+        Ok(std::mem::take(&mut self.ttl.lock()))
+    }
+
+    async fn differences(&self, expected: &[LineMove]) -> Result<Vec<String>, SitesError> {
+        Ok(expected
+            .iter()
+            .map(|it| format!("{} differs", it.line))
+            .collect())
+    }
+
+    async fn followers(&self) -> Result<BTreeMap<ClusterName, Followers>, SitesError> {
+        Ok(BTreeMap::new())
+    }
+
+    async fn follow(&self, _: &DataSites) -> Result<(), SitesError> {
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Data for Twin {
+    async fn nodes(&self) -> Result<BTreeMap<String, Vec<SiteNode>>, SitesError> {
+        Ok(BTreeMap::new())
+    }
+
+    async fn forecast(&self, _: &Scenario, _: &QuorumForecast) -> Result<DataForecast, SitesError> {
+        Ok(DataForecast::default())
+    }
+
+    async fn move_masters(&self, scenario: &Scenario, _: bool, _: &CancellationToken) -> Handovers {
+        if let Some(obstacle) = self
+            .obstacle
+            .lock()
+            .filter(|_| scenario.change != SiteChange::Return)
+        {
+            return Handovers {
+                stalls: vec![],
+                errors: vec![obstacle()],
+            };
+        }
+        self.moves
+            .lock()
+            .push(format!("masters: {}", scenario.change));
+        let stalls = [(0, 40), (1, 70), (2, 10)].map(|(shard, duration_ms)| Stall {
+            cluster: "ns/c".into(),
+            shard,
+            duration_ms,
+        });
+        Handovers {
+            stalls: stalls.into(),
+            errors: vec![],
+        }
+    }
+
+    async fn verify(&self, _: &Scenario, _: bool) -> Result<(), SitesError> {
+        Ok(())
+    }
+
+    async fn differences(&self, _: &[MasterMove]) -> Result<Vec<String>, SitesError> {
+        Ok(vec![])
+    }
+
+    async fn follow(&self, _: &BTreeMap<ClusterName, Followers>) -> Result<DataSites, SitesError> {
+        Ok(DataSites::new())
+    }
+
+    async fn join_followers(&self, _: &str, _: &Followers) -> Handovers {
+        Handovers::default()
+    }
+}

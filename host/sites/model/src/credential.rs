@@ -1,0 +1,91 @@
+//! The secrets that hooks send.
+
+use http::{HeaderName, HeaderValue};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use crate::error::SitesError;
+use crate::hook::parse_url;
+use crate::names::{check_line, check_name};
+
+const MAX_VALUE_BYTES: usize = 8_192;
+const MAX_HEADER_BYTES: usize = 64;
+/// The beginnings of headers that frame a request, or that a call sets itself.
+const RESERVED_HEADERS: [&str; 6] = [
+    "host",
+    "connection",
+    "content-",
+    "transfer-",
+    "portolan-",
+    "idempotency-key",
+];
+
+/// A header with a secret. It is set as a whole, so nobody can send a stored value to another server.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "HookCredential")]
+pub struct Credential {
+    /// The name by which hooks refer to it.
+    pub name: String,
+    /// The only server that gets it: `https://db.example.com:8008`.
+    pub origin: String,
+    /// The name of the header. If left out, `Authorization`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub header: Option<String>,
+    /// The whole value of the header, such as `Bearer …`, in at most 8,192 bytes.
+    #[schemars(with = "String")]
+    pub value: Zeroizing<String>,
+}
+
+/// A credential without its value.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "HookCredentialView")]
+pub struct CredentialView {
+    /// Its name.
+    pub name: String,
+    /// The only server that gets it.
+    pub origin: String,
+    /// The name of its header, in lower case.
+    pub header: String,
+}
+
+impl Credential {
+    /// Checks the values, and returns all but the secret in their usual spelling.
+    pub fn check(&self) -> Result<CredentialView, SitesError> {
+        check_name("name", &self.name)?;
+        let url = parse_url("origin", &self.origin)?;
+        if url.path() != "/" || url.query().is_some() {
+            return Err(SitesError::invalid(
+                "origin",
+                "must have only a scheme, a host and a port",
+            ));
+        }
+        let (header, _) = self.header()?;
+        Ok(CredentialView {
+            name: self.name.clone(),
+            origin: url.origin().ascii_serialization(),
+            header: header.to_string(),
+        })
+    }
+
+    /// The header to send.
+    pub fn header(&self) -> Result<(HeaderName, HeaderValue), SitesError> {
+        let name = self.header.as_deref().unwrap_or("authorization");
+        check_line("header", name, MAX_HEADER_BYTES)?;
+        let is_free = |name: &HeaderName| {
+            !RESERVED_HEADERS
+                .iter()
+                .any(|it| name.as_str().starts_with(it))
+        };
+        let name = name.parse().ok().filter(is_free);
+        let name = name.ok_or_else(|| {
+            SitesError::invalid("header", "is not a header that can carry a credential")
+        })?;
+        check_line("value", &self.value, MAX_VALUE_BYTES)?;
+        let mut value = HeaderValue::from_str(&self.value)
+            .map_err(|error| SitesError::invalid("value", error.to_string()))?;
+        value.set_sensitive(true);
+        Ok((name, value))
+    }
+}

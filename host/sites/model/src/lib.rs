@@ -1,0 +1,42 @@
+//! What is said and stored about whole sites. Nothing here does I/O.
+//!
+//! * `forecast`: what happens if a site dies, is evacuated, or returns.
+//! * `plan`, `step`: an evacuation or a return, and how far it has come.
+//! * `hook`, `credential`, `window`: the operator's own steps, and schedules.
+//! * `ports`: what `portolan-sites` needs from DNS steering ([`Traffic`]) and from the clusters ([`Data`]).
+//!
+//! Names of sites are compared without regard to case, with [`is_same_site`].
+
+#![forbid(unsafe_code)]
+
+mod credential;
+mod error;
+mod forecast;
+mod hook;
+mod names;
+mod plan;
+mod ports;
+mod step;
+mod view;
+mod window;
+mod words;
+
+pub use credential::{Credential, CredentialView};
+pub use error::SitesError;
+pub use forecast::{
+    Forecast, LineMove, MasterMove, QuorumForecast, Risk, RiskKind, Scenario, SiteChange,
+};
+pub use hook::{Hook, HookCall, Moment};
+pub use names::{check_name, is_same_site};
+pub use plan::{
+    Direction, Order, Plan, PlanAction, PlanRequest, PlanState, Report, Stall, TimelineEntry,
+};
+pub use ports::{
+    ClusterName, Data, DataForecast, DataSites, Followers, Handovers, Services, Traffic,
+    TrafficForecast, TrafficSite,
+};
+pub use step::{Phase, Step, StepKind, StepState, steps};
+pub use view::{
+    Evacuation, PlanView, Readiness, ServedLine, SiteNode, SiteView, SitesStatus, WindowView,
+};
+pub use window::{Window, WindowAction};

@@ -1,0 +1,52 @@
+//! The limits of names, texts and numbers.
+
+use std::ops::RangeInclusive;
+
+use crate::error::SitesError;
+
+const MAX_NAME_BYTES: usize = 64;
+
+/// Whether two names mean one site. DNS steering allows no two that differ in case alone.
+pub fn is_same_site(one: &str, other: &str) -> bool {
+    one.eq_ignore_ascii_case(other)
+}
+
+/// Checks the name of a site, a hook, a credential or a window. `at` is its field.
+pub fn check_name(at: &str, name: &str) -> Result<(), SitesError> {
+    let is_plain = name
+        .bytes()
+        .all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
+    if is_plain && name.len() <= MAX_NAME_BYTES && name.bytes().any(|it| it != b'.') {
+        return Ok(());
+    }
+    Err(SitesError::invalid(
+        at,
+        format!("must have 1 to {MAX_NAME_BYTES} letters, digits, `-`, `_` or `.`"),
+    ))
+}
+
+/// Checks a text of one line.
+pub(crate) fn check_line(at: &str, text: &str, max_bytes: usize) -> Result<(), SitesError> {
+    if text.trim().is_empty() || text.len() > max_bytes || text.contains(char::is_control) {
+        return Err(SitesError::invalid(
+            at,
+            format!("must be one line of 1 to {max_bytes} bytes"),
+        ));
+    }
+    Ok(())
+}
+
+pub(crate) fn check_range(
+    at: &str,
+    value: Option<u64>,
+    range: RangeInclusive<u64>,
+) -> Result<(), SitesError> {
+    let (least, most) = (range.start(), range.end());
+    match value.filter(|it| !range.contains(it)) {
+        Some(value) => Err(SitesError::invalid(
+            at,
+            format!("{value} is not between {least} and {most}"),
+        )),
+        None => Ok(()),
+    }
+}

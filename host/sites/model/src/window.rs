@@ -1,0 +1,147 @@
+//! When a site is taken out of service by itself.
+
+use std::iter::successors;
+
+use chrono::{DateTime, NaiveDateTime, TimeZone as _};
+use chrono_tz::Tz;
+use croner::Cron;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::error::SitesError;
+use crate::names::{check_line, check_name, check_range};
+use crate::plan::{Direction, Order, PlanRequest};
+
+const MAX_TEXT_BYTES: usize = 100;
+const MAX_DURATION_MS: u64 = 31 * 86_400_000;
+const MOST_REPEATED_MINUTES: usize = 180;
+const TIME_FORMATS: [&str; 2] = ["%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S"];
+
+/// What a window does.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum WindowAction {
+    /// Moves lines, masters and leadership.
+    Evacuate,
+    /// Moves only the lines.
+    Drain,
+    /// Evacuates the site and returns it. If a step fails, the site returns at once.
+    Drill,
+}
+
+/// A scheduled evacuation, drain or drill.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "SiteWindow")]
+pub struct Window {
+    /// Its name.
+    pub name: String,
+    /// The site.
+    pub site: String,
+    /// What it does.
+    pub action: WindowAction,
+    /// The site that takes over. If left out, the next by priority.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
+    /// What moves first. If left out, `traffic-first`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub order: Option<Order>,
+    /// When it opens once: `2031-03-09 02:00`. Give this or `cron`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<String>,
+    /// When it opens again and again, in cron's five fields: `0 2 * * SUN`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cron: Option<String>,
+    /// The IANA name of the time zone of either: `Asia/Shanghai`.
+    pub time_zone: String,
+    /// How long after its opening the site returns: a second to 31 days. If left out, a drill returns at once, and
+    /// anything else waits for an operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub duration_ms: Option<u64>,
+}
+
+impl Window {
+    /// Checks the values.
+    pub fn check(&self) -> Result<(), SitesError> {
+        check_name("name", &self.name)?;
+        self.request().check(&self.site, Direction::Evacuate)?;
+        if self.next_after(0)?.is_none() && self.cron.is_some() {
+            return Err(SitesError::invalid("cron", "names no day that exists"));
+        }
+        if self.cron.is_some() && self.duration_ms.is_none() && self.action != WindowAction::Drill {
+            return Err(SitesError::invalid(
+                "duration_ms",
+                "is missing: a window that repeats has to close",
+            ));
+        }
+        check_range("duration_ms", self.duration_ms, 1_000..=MAX_DURATION_MS)
+    }
+
+    /// The evacuation that it starts.
+    pub fn request(&self) -> PlanRequest {
+        PlanRequest {
+            to: self.to.clone(),
+            order: self.order,
+            traffic_only: self.action == WindowAction::Drain,
+            apply: true,
+            ..PlanRequest::default()
+        }
+    }
+
+    /// When it first opens after a time, if ever. Both are milliseconds since 1970.
+    pub fn next_after(&self, after_ms: u64) -> Result<Option<u64>, SitesError> {
+        let zone: Tz = self.time_zone.parse().map_err(|_| {
+            SitesError::invalid(
+                "time_zone",
+                "is not a time zone; write its IANA name, such as `Asia/Shanghai` or `UTC`",
+            )
+        })?;
+        let next = match (&self.at, &self.cron) {
+            (Some(at), None) => Some(local_time(at, zone)?),
+            (None, Some(cron)) => {
+                let cron = parse_cron(cron)?;
+                let after = DateTime::from_timestamp((after_ms / 1_000).cast_signed(), 0);
+                let next = |time: &DateTime<Tz>| cron.find_next_occurrence(time, false).ok();
+                // In the hour that clocks repeat, the next time of day may lie in its first pass.
+                let times = successors(after.map(|it| it.with_timezone(&zone)), next);
+                times
+                    .take(MOST_REPEATED_MINUTES)
+                    .find(|it| Some(it.to_utc()) > after)
+            }
+            _ => return Err(SitesError::invalid("at", "give either `at` or `cron`")),
+        };
+        let next_ms = next.and_then(|it| u64::try_from(it.timestamp_millis()).ok());
+        Ok(next_ms.filter(|it| *it > after_ms))
+    }
+}
+
+/// Of a time that the clocks show twice, the first.
+fn local_time(text: &str, zone: Tz) -> Result<DateTime<Tz>, SitesError> {
+    check_line("at", text, MAX_TEXT_BYTES)?;
+    let text = text.trim().replace('T', " ");
+    let time = TIME_FORMATS
+        .iter()
+        .find_map(|it| NaiveDateTime::parse_from_str(&text, it).ok());
+    let time = time.ok_or_else(|| {
+        SitesError::invalid(
+            "at",
+            "is not a date with a time, such as `2031-03-09 02:00`",
+        )
+    })?;
+    let local = zone.from_local_datetime(&time).earliest();
+    local.ok_or_else(|| SitesError::invalid("at", format!("the clocks in {zone} skip this time")))
+}
+
+fn parse_cron(text: &str) -> Result<Cron, SitesError> {
+    check_line("cron", text, MAX_TEXT_BYTES)?;
+    if text.split_whitespace().count() != 5 || !text.is_ascii() {
+        return Err(SitesError::invalid(
+            "cron",
+            "must have five fields: minute, hour, day, month and weekday",
+        ));
+    }
+    text.parse::<Cron>()
+        .map_err(|error| SitesError::invalid("cron", error.to_string()))
+}
