@@ -13,7 +13,12 @@ groups:
           runbook: docs/runbook.md#portolannotscraped
 
       - alert: PortolanMemberDown
-        expr: up{job=~"portolan.*"} == 0 and on (job) up == 1
+        expr: |
+          up{job=~"portolan.*"} == 0 and on (job) up == 1
+          # Members at an evacuated site may be down. The last scrape of an instance tells which member it is.
+          unless on (job, instance) (
+            last_over_time(portolan_member_info[7d]) and on (job, member) portolan_member_evacuated == 1
+          )
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -324,6 +329,64 @@ groups:
         annotations:
           summary: "A cluster of {{ $labels.job }} names a site that DNS steering does not have."
           runbook: docs/runbook.md#portolansiteundefined
+
+      - alert: PortolanSentinelRefusing
+        expr: |
+          portolan_sentinel_has_quorum == 0
+          unless on (job, instance) (portolan_member_info and on (job, member) portolan_member_evacuated == 1)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The Sentinel port of {{ $labels.instance }} names no masters."
+          runbook: docs/runbook.md#portolansentinelrefusing
+
+      - alert: PortolanSentinelNearlyFull
+        expr: portolan_sentinel_connections / portolan_sentinel_max_connections > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The Sentinel port of {{ $labels.instance }} uses more than 80 % of its connections."
+          runbook: docs/runbook.md#portolansentinelnearlyfull
+
+  - name: portolan-sites
+    rules:
+      - alert: PortolanSiteAtRisk
+        expr: max by (job, site) (portolan_site_risks) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Site {{ $labels.site }} cannot be lost safely."
+          runbook: docs/runbook.md#portolansiteatrisk
+
+      - alert: PortolanSitePlanFailed
+        expr: max by (job, kind) (portolan_trouble{kind="site-plan-failed"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "An evacuation or a return in {{ $labels.job }} has stopped at a failed step."
+          runbook: docs/runbook.md#portolansiteplanfailed
+
+      - alert: PortolanSiteApprovalWaiting
+        expr: max by (job, kind) (portolan_trouble{kind="site-approval"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "An evacuation or a return in {{ $labels.job }} waits for an approval."
+          runbook: docs/runbook.md#portolansiteapprovalwaiting
+
+      - alert: PortolanSitePlanPaused
+        expr: max by (job, kind) (portolan_trouble{kind="site-plan-paused"}) > 0
+        for: 30m
+        labels: {severity: info}
+        annotations:
+          summary: "An evacuation or a return in {{ $labels.job }} is still paused."
+          runbook: docs/runbook.md#portolansiteplanpaused
+
+      - alert: PortolanSiteWindowFailed
+        expr: max by (job, kind) (portolan_trouble{kind="site-window-failed"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A scheduled evacuation, drain or drill in {{ $labels.job }} has not succeeded."
+          runbook: docs/runbook.md#portolansitewindowfailed
 
   - name: portolan-plugins
     rules:

@@ -309,11 +309,11 @@ impl Scene {
         .await
     }
 
-    /// Waits until there is no trouble.
+    /// Waits until there is no trouble. Whether a site could be lost is evaluated later, and does not count.
     pub(crate) async fn is_calm(&self) {
         self.until("there is no trouble", async || {
             match self.all_troubles().await {
-                troubles if troubles.is_empty() => Ok(()),
+                troubles if troubles.iter().all(|it| it["kind"] == "site-at-risk") => Ok(()),
                 troubles => Err(json!(troubles).to_string()),
             }
         })

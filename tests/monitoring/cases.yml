@@ -9,6 +9,15 @@
   series:
     up{instance="m2"}: {quiet: "1x60", firing: "0x60"}
 
+# Only the members at the evacuated site may be down, long after their last scrape.
+- alert: PortolanMemberDown
+  series:
+    up{instance="m2"}: {quiet: "1x5 0x54", firing: "1x5 0x54"}
+    portolan_member_info{instance="m2",member="2"}: {quiet: "1x5 stale", firing: "1x5 stale"}
+    portolan_member_evacuated{member="2"}: {quiet: "1x60", firing: "0x60"}
+    portolan_member_evacuated{member="3"}: {quiet: "0x60", firing: "1x60"}
+    portolan_trouble{kind="site-evacuated"}: {quiet: "1x60", firing: "1x60"}
+
 - alert: PortolanNoLeader
   series:
     portolan_trouble{kind="no-leader"}: {quiet: "1x60", firing: "1x60"}
@@ -172,6 +181,42 @@
 - alert: PortolanSiteUndefined
   series:
     portolan_trouble{kind="site-undefined"}: {quiet: "0x60", firing: "1x60"}
+
+- alert: PortolanSentinelRefusing
+  series:
+    portolan_sentinel_has_quorum: {quiet: "1x59 0", firing: "0x60"}
+
+- alert: PortolanSentinelRefusing
+  series:
+    portolan_sentinel_has_quorum{instance="m2"}: {quiet: "0x60", firing: "0x60"}
+    portolan_member_info{instance="m2",member="2"}: {quiet: "1x60", firing: "1x60"}
+    portolan_member_evacuated{member="2"}: {quiet: "1x60", firing: "0x60"}
+
+- alert: PortolanSentinelNearlyFull
+  series:
+    portolan_sentinel_connections: {quiet: "790x60", firing: "810x60"}
+    portolan_sentinel_max_connections: {quiet: "1000x60", firing: "1000x60"}
+
+- alert: PortolanSiteAtRisk
+  series:
+    portolan_site_risks{site="sh"}: {quiet: "0x55 2x4", firing: "2x60"}
+    portolan_site_risks{site="bj"}: {quiet: "0x60", firing: "0x60"}
+
+- alert: PortolanSitePlanFailed
+  series:
+    portolan_trouble{kind="site-plan-failed"}: {quiet: "0x60", firing: "1x60"}
+
+- alert: PortolanSiteApprovalWaiting
+  series:
+    portolan_trouble{kind="site-approval"}: {quiet: "0x60", firing: "1x60"}
+
+- alert: PortolanSitePlanPaused
+  series:
+    portolan_trouble{kind="site-plan-paused"}: {quiet: "0x40 1x19", firing: "1x60"}
+
+- alert: PortolanSiteWindowFailed
+  series:
+    portolan_trouble{kind="site-window-failed"}: {quiet: "0x60", firing: "1x60"}
 
 - alert: PortolanPluginFailed
   series:

@@ -60,6 +60,7 @@ class Scene:
         own = {
             "PORTOLAN_PLUGINS": str(self.plugins),
             "PORTOLAN_DNS_LISTEN": f"127.0.0.1:{self.dns_port}",
+            "PORTOLAN_SENTINEL_LISTEN": f"127.0.0.1:{free_port()}",
             "PORTOLAN_BACKUP_DIRECTORY": str(self.new_folder("backups")),
             "PORTOLAN_STEERING_INTERVAL_MS": "1000",
             "PORTOLAN_NOTIFY_ATTEMPTS": "1",

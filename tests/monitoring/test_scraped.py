@@ -9,8 +9,9 @@ from prometheus import Unknown
 from scene import Scene
 from shipped import DASHBOARDS, RULES
 
-# The leader has its own build of a plugin, and the disk of a busy machine may really be slow.
-EXPECTED_AT_REST = {"PortolanPluginsDiffer", "PortolanDiskSlow"}
+# The leader has its own build of a plugin, and the disk of a busy machine may really be slow. The only voter is
+# at a site.
+EXPECTED_AT_REST = {"PortolanPluginsDiffer", "PortolanDiskSlow", "PortolanSiteAtRisk"}
 CAUSED = ["MemberDown", "MemberUnavailable", "SiteDown", "ZoneFailing", "NodeDown", "Failover", "PluginFailed"]
 
 
@@ -22,6 +23,7 @@ def prometheus(tmp_path_factory):
         prometheus = scene.prometheus
         eventually("both members to be scraped", lambda: len(prometheus.query("up == 1")) == 2)
         eventually("the rules to see them", lambda: "PortolanPluginsDiffer" in prometheus.firing())
+        eventually("the risk", lambda: prometheus.query('ALERTS{alertname="PortolanSiteAtRisk",site="sh"}'))
         eventually("no other alert", lambda: prometheus.firing().keys() <= EXPECTED_AT_REST)
         scene.break_things()
         yield prometheus
@@ -67,8 +69,8 @@ def test_every_kind_of_trouble_has_an_alert(prometheus):
     selectors = [found for rule in RULES for found in re.findall(r"portolan_trouble{.*?}", rule["expr"])]
     covered = {series["kind"] for selector in selectors for series in prometheus.series(selector)}
     exported = {series["kind"] for series in prometheus.series("portolan_trouble")}
-    # PortolanNodeDown uses a metric that also names the cluster. Maintenance raises no alert.
-    assert exported - covered == {"node-down", "node-drained"}
+    # PortolanNodeDown and PortolanSiteAtRisk use metrics that name the cluster or the site. Maintenance raises no alert.
+    assert exported - covered == {"node-down", "site-at-risk", "node-drained", "site-evacuated", "site-moving"}
 
 
 @pytest.mark.parametrize(

@@ -135,5 +135,5 @@ async fn a_cdn_takes_over_by_cname_and_at_the_apex_by_its_addresses() {
     gets(server, CT, WWW, "other.cdn.test.").await;
     web_server(ORIGIN, web.number(), "GET").await;
     gets(server, CT, WWW, ORIGIN).await;
-    says(&client, "/api/v1/status", r#""troubles":[]"#).await;
+    super::outcome::no_trouble(&client).await;
 }

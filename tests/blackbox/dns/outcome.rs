@@ -89,10 +89,13 @@ async fn trouble(client: &Client, kind: &str, words: &[&str]) -> bool {
     .await
 }
 
-async fn no_trouble(client: &Client) {
+/// Sites without checks or spares are at risk, which does not count here.
+pub(super) async fn no_trouble(client: &Client) {
     eventually("no trouble", async || {
         let troubles = client.get("/api/v1/status").await.json()["troubles"].take();
-        (troubles == json!([])).then_some(()).ok_or(troubles)
+        let mut all = troubles.as_array().unwrap().iter();
+        let is_calm = all.all(|it| it["kind"] == "site-at-risk");
+        is_calm.then_some(()).ok_or(troubles)
     })
     .await;
 }

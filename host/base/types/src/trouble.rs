@@ -159,6 +159,20 @@ kinds! {
     NodeDrained = "node-drained",
     /// A cluster names a site that is none of the sites of DNS steering.
     SiteUndefined = "site-undefined",
+    /// Something would not recover if a site died now.
+    SiteAtRisk = "site-at-risk",
+    /// A site is out of service, from the start of its evacuation to the end of its return.
+    SiteEvacuated = "site-evacuated",
+    /// An evacuation or a return has begun, and has not ended.
+    SiteMoving = "site-moving",
+    /// An operator has paused an evacuation or a return.
+    SitePlanPaused = "site-plan-paused",
+    /// A step of an evacuation or a return has failed.
+    SitePlanFailed = "site-plan-failed",
+    /// An evacuation or a return waits for a person's approval.
+    SiteApproval = "site-approval",
+    /// The last run of a window was missed or refused, or has failed.
+    SiteWindowFailed = "site-window-failed",
 }
 
 impl TroubleKind {
@@ -171,6 +185,10 @@ impl TroubleKind {
                 | Self::NotVerified
                 | Self::NodeDrained
                 | Self::SiteUndefined
+                | Self::SiteAtRisk
+                | Self::SiteEvacuated
+                | Self::SiteMoving
+                | Self::SitePlanPaused
         )
     }
 }

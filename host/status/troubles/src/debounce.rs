@@ -6,13 +6,19 @@ use portolan_alerts::Condition;
 use portolan_steering::TROUBLES;
 use portolan_types::{Trouble, TroubleKind};
 
+use crate::domains::sites;
+
 /// How long a trouble must last before webhooks report it: a member that restarts and a node that loads its
 /// data recover by themselves.
-const LASTS_MS: u64 = 15_000;
+pub(crate) const LASTS_MS: u64 = 15_000;
 
-/// Whether steering has confirmed troubles of this kind by thresholds of its own, so that they need no delay here.
+/// Whether steering or `site_alarms` confirms troubles of this kind, so that they need no delay here.
 pub(crate) fn is_confirmed(kind: &str) -> bool {
-    TROUBLES.iter().any(|it| it.name() == kind)
+    TROUBLES.iter().any(|it| it.name() == kind) || is_of_sites(kind)
+}
+
+pub(crate) fn is_of_sites(kind: &str) -> bool {
+    sites::KINDS.iter().any(|it| it.name() == kind)
 }
 
 /// When the leader first saw each trouble, by kind and subject.

@@ -10,6 +10,7 @@ pub(crate) mod group;
 mod member;
 pub(crate) mod plugins;
 pub(crate) mod profile;
+pub(crate) mod sites;
 mod store;
 mod workers;
 

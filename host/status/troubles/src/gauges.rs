@@ -1,7 +1,9 @@
-//! The number of troubles by kind, for Prometheus.
+//! The number of troubles by kind, and the members whose outage is none, for Prometheus.
 
-use portolan_types::{Trouble, TroubleKind};
+use portolan_types::{MemberId, Trouble, TroubleKind};
 use prometheus::{IntGaugeVec, Opts, Registry};
+
+use crate::status::Status;
 
 /// `portolan_trouble`, with a series for each kind from the start.
 pub(crate) struct TroubleGauges(IntGaugeVec);
@@ -22,6 +24,39 @@ impl TroubleGauges {
             let count = troubles.iter().filter(|it| it.kind == *kind).count();
             let gauge = self.0.with_label_values(&[kind.name()]);
             gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
+        }
+    }
+}
+
+/// What lets alert rules tell that a target which is down is a member at an evacuated site.
+pub(crate) struct MemberGauges {
+    info: IntGaugeVec,
+    evacuated: IntGaugeVec,
+}
+
+impl MemberGauges {
+    pub(crate) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
+        let family = |name: &str, help: &str| {
+            let gauges = IntGaugeVec::new(Opts::new(name, help), &["member"])?;
+            registry.register(Box::new(gauges.clone())).map(|()| gauges)
+        };
+        Ok(Self {
+            info: family("portolan_member_info", "1, with the id of this member.")?,
+            evacuated: family(
+                "portolan_member_evacuated",
+                "1 for a member whose outage is expected. Leader only.",
+            )?,
+        })
+    }
+
+    /// `status` is given while this member leads.
+    pub(crate) fn set(&self, own: MemberId, status: Option<&Status>) {
+        self.info.with_label_values(&[own.to_string()]).set(1);
+        self.evacuated.reset();
+        let Some(status) = status else { return };
+        for member in &status.group.members {
+            let gauge = self.evacuated.with_label_values(&[member.id.to_string()]);
+            gauge.set(status.evacuated_members.contains(&member.id).into());
         }
     }
 }

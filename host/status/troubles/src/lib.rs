@@ -5,8 +5,9 @@
 //!
 //! * `report`: what a member knows about itself, and tells the others.
 //! * `status`: the reports of all members and the conditions of the group's domains, as one answer.
+//! * `expected`: the outages at an evacuated site, which are no trouble.
 //! * `gauges`: the number of troubles, for Prometheus.
-//! * `debounce` → `notifier`: the troubles that have lasted, sent to the `webhooks`.
+//! * `debounce` → `notifier`: the troubles that have lasted, sent to the `webhooks`. `site_alarms` times those of whole sites.
 //!
 //! A new kind of trouble needs a line in [`portolan_types::TroubleKind`], and a message where it is found.
 
@@ -16,10 +17,12 @@ mod conditions;
 mod debounce;
 mod domains;
 mod error;
+mod expected;
 mod gauges;
 mod monitor;
 mod notifier;
 mod report;
+mod site_alarms;
 mod status;
 mod webhooks;
 

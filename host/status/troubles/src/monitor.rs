@@ -11,8 +11,9 @@ use portolan_consensus::{Member, Worker};
 use portolan_nameserver::LinesView;
 use portolan_plugins::PluginTrust;
 use portolan_shards::Shards;
+use portolan_sites::Sites;
 use portolan_steering::Steering;
-use portolan_types::now_ms;
+use portolan_types::{Trouble, now_ms};
 use prometheus::Registry;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -20,11 +21,12 @@ use tokio_util::sync::CancellationToken;
 use crate::conditions::Conditions;
 use crate::debounce::Debounce;
 use crate::domains::{Dns, group};
-use crate::gauges::TroubleGauges;
+use crate::gauges::{MemberGauges, TroubleGauges};
 use crate::notifier::Notifier;
 use crate::report::{self, Report, Reports};
 use crate::status::{GroupStatus, Status};
 use crate::webhooks::Webhooks;
+use crate::{expected, site_alarms};
 
 /// How often a member looks for troubles.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
@@ -51,6 +53,8 @@ pub struct Domains {
     pub steering: Arc<Steering>,
     /// Sharded clusters.
     pub shards: Arc<Shards>,
+    /// Whole sites.
+    pub sites: Arc<Sites>,
 }
 
 /// The status of the whole system. Any member has it, also without a leader: it asks the other members for their
@@ -58,6 +62,7 @@ pub struct Domains {
 pub struct StatusMonitor {
     domains: Domains,
     gauges: TroubleGauges,
+    member_gauges: MemberGauges,
     notifier: Notifier,
     /// The troubles that have lasted long enough for webhooks. None until this member leads and has read all domains.
     lasting: Mutex<Option<Vec<Condition>>>,
@@ -74,6 +79,7 @@ impl StatusMonitor {
         Ok(Arc::new(Self {
             domains,
             gauges: TroubleGauges::register(registry)?,
+            member_gauges: MemberGauges::register(registry)?,
             notifier: Notifier::new(webhooks, alarms, registry)?,
             lasting: Mutex::default(),
         }))
@@ -88,13 +94,14 @@ impl StatusMonitor {
     pub async fn status(&self) -> Status {
         let member = &self.domains.member;
         let dns = Dns(&self.domains.steering, member);
-        let (own, reports, dns, clusters) = tokio::join!(
+        let (own, reports, dns, clusters, sites) = tokio::join!(
             Report::own(&self.domains),
             self.reports(),
             Conditions::of(&dns, member.id()),
             Conditions::of(&*self.domains.shards, member.id()),
+            Conditions::of(&*self.domains.sites, member.id()),
         );
-        Status::new(&own, &reports, dns, clusters)
+        Status::new(&own, &reports, dns, clusters, sites)
     }
 
     /// The Raft group alone.
@@ -131,6 +138,7 @@ impl StatusMonitor {
     }
 
     async fn watch(&self) {
+        let id = self.domains.member.id();
         let mut debounce = Debounce::default();
         loop {
             let leads = self.domains.member.leadership().borrow().is_self;
@@ -139,6 +147,7 @@ impl StatusMonitor {
                 let status = self.status().await;
                 interval = watch_interval(status.node_count());
                 self.gauges.set(&status.troubles);
+                self.member_gauges.set(id, Some(&status));
                 // A part that could not be read may still be in trouble.
                 if status.is_complete() {
                     *self.lasting.lock() = Some(debounce.step(&status.troubles, now_ms()));
@@ -146,11 +155,23 @@ impl StatusMonitor {
             } else {
                 debounce = Debounce::default();
                 *self.lasting.lock() = None;
-                self.gauges
-                    .set(&group::own(&Report::own(&self.domains).await));
+                self.member_gauges.set(id, None);
+                self.gauges.set(&self.own_troubles().await);
             }
             sleep(interval).await;
         }
+    }
+
+    /// What a follower counts. One that is evacuated and cut off cannot know whether the others have a quorum, so it
+    /// leaves the report of its outage to them.
+    async fn own_troubles(&self) -> Vec<Trouble> {
+        let mut troubles = group::own(&Report::own(&self.domains).await);
+        if let (Some(sites), _) =
+            Conditions::of(&*self.domains.sites, self.domains.member.id()).await
+        {
+            expected::silence_members(&mut troubles, &expected::evacuated_members(&sites));
+        }
+        troubles
     }
 
     async fn notify(&self, term: CancellationToken, worker: Worker) {
@@ -159,7 +180,8 @@ impl StatusMonitor {
                 sleep(NOTIFY_INTERVAL).await;
                 let lasting = self.lasting.lock().clone();
                 let confirmed = self.domains.steering.troubles();
-                self.notifier.round(confirmed, lasting).await
+                let sites = site_alarms::read(&self.domains.sites);
+                self.notifier.round(confirmed, sites, lasting).await
             };
             let (mut rounds, mut next) = (FuturesUnordered::new(), Box::pin(next_round()));
             loop {

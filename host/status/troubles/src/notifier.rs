@@ -12,7 +12,7 @@ use portolan_types::{Document, Revision, Trouble, now_ms};
 use prometheus::{IntCounterVec, Opts, Registry};
 use serde::{Deserialize, Serialize};
 
-use crate::debounce::is_confirmed;
+use crate::debounce::{is_confirmed, is_of_sites};
 use crate::error::WebhooksError;
 use crate::webhooks::{SPACE, Webhooks, alarms_key};
 
@@ -61,11 +61,12 @@ impl Notifier {
     }
 
     /// Returns a round, which sends the messages that are due. It leaves out the webhooks that are still in an earlier
-    /// round, so a slow one holds up no other. `confirmed` finds the troubles of steering, and is not run without a
-    /// webhook. `lasting` are all others; if they are unknown, their alarms stay as they are.
+    /// round, so a slow one holds up no other. `confirmed` finds the troubles of steering, and `sites` those of whole
+    /// sites; neither is run without a webhook. `lasting` are all others. The alarms of what is unknown stay as they are.
     pub(crate) async fn round(
         &self,
         confirmed: impl Future<Output = Result<Vec<Trouble>, SteeringError>>,
+        sites: impl Future<Output = Option<Vec<Trouble>>>,
         lasting: Option<Vec<Condition>>,
     ) -> Result<BoxFuture<'_, Result<(), WebhooksError>>, WebhooksError> {
         let mut webhooks = self.webhooks.load_all(Consistency::Stale).await?;
@@ -73,7 +74,10 @@ impl Notifier {
         if webhooks.is_empty() {
             return Ok(Box::pin(async { Ok(()) }));
         }
-        let confirmed = confirmed.await?.into_iter().map(|trouble| Condition {
+        let (confirmed, sites) = (confirmed.await?, sites.await);
+        let knows_sites = sites.is_some();
+        let confirmed = confirmed.into_iter().chain(sites.unwrap_or_default());
+        let confirmed = confirmed.map(|trouble| Condition {
             kind: trouble.kind.name().to_owned(),
             subject: trouble.subject,
             summary: trouble.message,
@@ -85,7 +89,7 @@ impl Notifier {
         Ok(Box::pin(async move {
             let mut running = Vec::new();
             for turn in turns {
-                running.push(self.notify_one(turn, &confirmed, lasting.as_deref()));
+                running.push(self.notify_one(turn, &confirmed, knows_sites, lasting.as_deref()));
             }
             join_all(running).await.into_iter().collect()
         }))
@@ -95,6 +99,7 @@ impl Notifier {
         &self,
         turn: Turn<'_>,
         confirmed: &[Condition],
+        knows_sites: bool,
         lasting: Option<&[Condition]>,
     ) -> Result<(), WebhooksError> {
         let webhook = &turn.1;
@@ -104,10 +109,9 @@ impl Notifier {
             Some(stored) => (stored.modified, stored.document),
             None => (Revision::ZERO, ReportedAlarms::default()),
         };
-        let reported = before
-            .alarms
-            .open()
-            .filter(|it| lasting.is_none() && !is_confirmed(&it.kind));
+        let reported = before.alarms.open().filter(|it| {
+            lasting.is_none() && !is_confirmed(&it.kind) || !knows_sites && is_of_sites(&it.kind)
+        });
         let open = confirmed
             .iter()
             .chain(lasting.unwrap_or_default())
@@ -169,7 +173,10 @@ mod tests {
         // How many messages have said "firing", and how many "resolved".
         let notify = async |confirmed: &[Trouble], lasting| {
             let confirmed = async { Ok(confirmed.to_vec()) };
-            let round = notifier.round(confirmed, lasting).await.unwrap();
+            let round = notifier
+                .round(confirmed, async { None }, lasting)
+                .await
+                .unwrap();
             round.await.unwrap();
             let asked = hook.asked();
             ["firing", "resolved"].map(|state| {

@@ -1,9 +1,10 @@
 //! The state of the whole system, and its troubles.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_consensus::WorkerView;
 use portolan_shards::ClusterView;
+use portolan_site_model::SitesStatus;
 use portolan_steering::{Overview, SiteView, SteeringEvent, ZoneStatus};
 use portolan_types::{MemberId, Trouble};
 use schemars::JsonSchema;
@@ -13,6 +14,7 @@ use crate::conditions::Conditions;
 use crate::domains::clusters::sites;
 use crate::domains::group::{self, MemberStatus};
 use crate::domains::{plugins, profile};
+use crate::expected;
 use crate::report::{Report, Reports};
 
 /// How many events the status has: as many as fit on a screen below the rest.
@@ -40,6 +42,9 @@ pub struct Status {
     pub clusters: Option<BTreeMap<String, ClusterView>>,
     /// The last events of sites and lines.
     pub events: Option<Vec<SteeringEvent>>,
+    /// The members whose outage is expected, for the metrics.
+    #[serde(skip)]
+    pub(crate) evacuated_members: BTreeSet<MemberId>,
 }
 
 /// The Raft group, as the answering member sees it.
@@ -70,12 +75,13 @@ pub struct WorkerStatus {
 }
 
 impl Status {
-    /// Puts together the reports of the members, and the views and conditions of DNS and clusters.
+    /// Puts together the reports of the members, and the views and conditions of DNS, clusters and whole sites.
     pub(crate) fn new(
         own: &Report,
         reports: &Reports,
         dns: (Option<Overview>, Conditions),
         clusters: (Option<BTreeMap<String, ClusterView>>, Conditions),
+        whole_sites: (Option<SitesStatus>, Conditions),
     ) -> Self {
         let answered = || answered(own, reports);
         let installed = answered()
@@ -92,6 +98,11 @@ impl Status {
         if let (Some(dns), Some(clusters)) = (&dns, &clusters) {
             let defined = dns.sites.iter().map(|it| it.code().as_str()).collect();
             found.troubles.extend(sites::undefined(clusters, &defined));
+        }
+        let whole_sites = found.add(whole_sites).unwrap_or_default();
+        let evacuated_members = expected::silence_group(&mut found.troubles, &whole_sites);
+        if let Some(clusters) = &clusters {
+            expected::silence_nodes(&mut found.troubles, &whole_sites, clusters);
         }
         let warnings = answered().flat_map(|(_, report)| report.warnings.clone());
         found.warnings.extend(warnings);
@@ -114,6 +125,7 @@ impl Status {
             zones,
             clusters,
             events,
+            evacuated_members,
         }
     }
 
@@ -179,6 +191,7 @@ mod tests {
         let status = Status::new(
             &Report::default(),
             &reports,
+            Default::default(),
             Default::default(),
             Default::default(),
         );

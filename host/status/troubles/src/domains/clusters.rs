@@ -82,7 +82,7 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
     troubles.collect()
 }
 
-fn nodes(view: &ClusterView) -> impl Iterator<Item = &NodeView> {
+pub(crate) fn nodes(view: &ClusterView) -> impl Iterator<Item = &NodeView> {
     view.shards.iter().flat_map(|shard| &shard.nodes)
 }
 

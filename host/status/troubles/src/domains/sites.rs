@@ -1,0 +1,175 @@
+//! Whole sites: whether they can be lost, and the plans that move them.
+
+use portolan_site_model::{Direction, Plan, PlanState, Readiness, SitesError, SitesStatus};
+use portolan_sites::Sites;
+use portolan_types::{MemberId, Trouble, TroubleKind};
+
+use crate::conditions::{ConditionSource, Conditions};
+
+/// The kinds that are found here.
+pub(crate) const KINDS: [TroubleKind; 7] = [
+    TroubleKind::SiteAtRisk,
+    TroubleKind::SiteEvacuated,
+    TroubleKind::SiteMoving,
+    TroubleKind::SitePlanPaused,
+    TroubleKind::SitePlanFailed,
+    TroubleKind::SiteApproval,
+    TroubleKind::SiteWindowFailed,
+];
+
+impl ConditionSource for Sites {
+    const SUBJECT: &'static str = "evacuations and risks of sites";
+    type View = SitesStatus;
+    type Error = SitesError;
+
+    async fn conditions(&self, _: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
+        let status = self.status().await?;
+        let conditions = troubles(&status).collect();
+        Ok((status, conditions))
+    }
+}
+
+pub(crate) fn troubles(status: &SitesStatus) -> impl Iterator<Item = Trouble> {
+    let open = status.plan.as_ref();
+    let evacuation = status.evacuation.iter();
+    open.and_then(halted)
+        .into_iter()
+        .chain(status.failed_runs.iter().filter_map(failed_run))
+        .chain(open.map(moving))
+        .chain(evacuation.map(|it| evacuated(&it.site).since(it.since_ms)))
+        .chain(status.at_risk.iter().filter_map(at_risk))
+}
+
+fn at_risk(readiness: &Readiness) -> Option<Trouble> {
+    let Readiness { site, count, .. } = readiness;
+    let risk = readiness.risks.first()?;
+    let first = match risk.message.contains(&risk.subject) {
+        true => risk.message.clone(),
+        false => format!("{}: {}", risk.subject, risk.message),
+    };
+    let text = match count {
+        1 => format!("site {site} cannot be lost safely: {first}"),
+        _ => format!(
+            "site {site} cannot be lost safely; `portolan site check {site}` lists {count} risks, such as: {first}"
+        ),
+    };
+    Some(Trouble::new(TroubleKind::SiteAtRisk, site, text).since(readiness.since_ms))
+}
+
+pub(crate) fn evacuated(site: &str) -> Trouble {
+    let text = format!("site {site} is out of service until it returns");
+    Trouble::new(TroubleKind::SiteEvacuated, site, text)
+}
+
+/// It lasts while the plan waits, too, so that its end tells webhooks of the plan's end.
+pub(crate) fn moving(plan: &Plan) -> Trouble {
+    let (id, site) = (plan.id, &plan.scenario.site);
+    let text = match plan.direction() {
+        Direction::Evacuate => format!("plan {id} takes site {site} out of service"),
+        Direction::Return => format!("plan {id} returns site {site} to service"),
+    };
+    Trouble {
+        since_ms: plan.steps.first().and_then(|it| it.started_ms),
+        ..Trouble::new(TroubleKind::SiteMoving, subject(plan), text)
+    }
+}
+
+/// Why an open plan does not advance.
+fn halted(plan: &Plan) -> Option<Trouble> {
+    let (id, site) = (plan.id, &plan.scenario.site);
+    let (kind, text) = match plan.state {
+        PlanState::Paused => (
+            TroubleKind::SitePlanPaused,
+            format!("plan {id} for site {site} is paused until `portolan site plan resume {id}`"),
+        ),
+        PlanState::Failed => (
+            TroubleKind::SitePlanFailed,
+            format!(
+                "plan {id} for site {site} has failed, and waits to be resumed or rolled back: {}",
+                reason(plan)
+            ),
+        ),
+        PlanState::AwaitingApproval => {
+            let question = plan.current()?.1.hook.as_ref()?.approval.as_ref()?;
+            (
+                TroubleKind::SiteApproval,
+                format!(
+                    "plan {id} for site {site} waits for `portolan site plan approve {id}`: {question}"
+                ),
+            )
+        }
+        _ => return None,
+    };
+    // With the step in its subject, each of two approvals in a row is an alarm of its own.
+    let step = plan
+        .current()
+        .map(|(_, step)| step.name())
+        .filter(|_| plan.state != PlanState::Paused);
+    let words = Vec::from_iter([subject(plan)].into_iter().chain(step));
+    Some(Trouble::new(kind, words.join(" "), text).since(last_change_ms(plan)))
+}
+
+fn failed_run(plan: &Plan) -> Option<Trouble> {
+    let (id, window) = (plan.id, plan.window.as_ref()?);
+    let text = format!(
+        "the last run of window {window}, plan {id}, has not succeeded: {}",
+        reason(plan)
+    );
+    Some(Trouble::new(TroubleKind::SiteWindowFailed, window, text).since(last_change_ms(plan)))
+}
+
+fn subject(plan: &Plan) -> String {
+    format!("{} plan {}", plan.scenario.site, plan.id)
+}
+
+fn reason(plan: &Plan) -> &str {
+    plan.reason.as_deref().unwrap_or("for an unknown reason")
+}
+
+fn last_change_ms(plan: &Plan) -> u64 {
+    plan.report
+        .timeline
+        .last()
+        .map_or(plan.created_ms, |it| it.at_ms)
+}
+
+#[cfg(test)]
+pub(crate) mod fixtures;
+
+#[cfg(test)]
+mod tests {
+    use super::fixtures::plan;
+    use super::*;
+
+    fn found(plan: Option<Plan>, failed_runs: Vec<Plan>) -> Vec<String> {
+        let status = SitesStatus {
+            plan,
+            failed_runs,
+            ..SitesStatus::default()
+        };
+        let troubles = troubles(&status).filter(|it| !it.kind.is_notice());
+        troubles
+            .map(|it| format!("{} {}", it.kind.name(), it.subject))
+            .collect()
+    }
+
+    #[test]
+    fn only_a_plan_that_needs_a_person_is_a_trouble() {
+        let open = |state| found(Some(plan(state)), vec![]);
+        assert!(open(PlanState::Running).is_empty() && open(PlanState::Paused).is_empty());
+        assert_eq!(
+            open(PlanState::AwaitingApproval),
+            ["site-approval sh plan 7 dba"]
+        );
+    }
+
+    #[test]
+    fn a_failed_run_names_its_step_and_after_its_end_its_window() {
+        let run = plan(PlanState::Failed);
+        assert_eq!(found(Some(run), vec![]), ["site-plan-failed sh plan 7 dba"]);
+        assert_eq!(
+            found(None, vec![plan(PlanState::RolledBack)]),
+            ["site-window-failed sunday"]
+        );
+    }
+}

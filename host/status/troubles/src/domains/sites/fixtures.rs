@@ -1,0 +1,16 @@
+//! A plan for tests.
+
+use portolan_site_model::{Plan, PlanState};
+use serde_json::{from_value, json};
+
+/// Plan 7 of the window `sunday` evacuates `sh`. It began at 1 s, and its only step is the approval `dba`.
+pub(crate) fn plan(state: PlanState) -> Plan {
+    let hook = json!({"name": "dba", "when": "before", "phase": "data", "approval": "Ready?"});
+    from_value(json!({
+        "id": 7, "site": "sh", "change": "evacuation", "order": "traffic-first", "force": false,
+        "step_timeout_ms": 1_000, "state": state, "created_ms": 0, "window": "sunday", "is_drill": false,
+        "steps": [{"kind": "approval", "hook": hook, "state": "running", "attempts": 1, "started_ms": 1_000}],
+        "report": {"timeline": [], "differences": []},
+    }))
+    .unwrap()
+}

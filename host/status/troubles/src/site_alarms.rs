@@ -1,0 +1,81 @@
+//! When webhooks hear of whole sites. It goes by stored times, because an evacuation often changes the leader.
+
+use std::time::Duration;
+
+use portolan_site_model::{Direction, Plan, PlanState, SitesStatus};
+use portolan_sites::Sites;
+use portolan_types::{Trouble, TroubleKind, now_ms};
+use tokio::time::timeout;
+
+use crate::debounce::LASTS_MS;
+use crate::domains::sites::{evacuated, moving, troubles};
+
+/// A plan is reported for at least this long. A quick one would otherwise fall between two rounds of the notifier.
+const SHORTEST_PLAN_MS: u64 = 10_000;
+/// The alarms of other domains wait no longer for those of sites.
+const READ_WITHIN: Duration = Duration::from_secs(1);
+
+/// The troubles and notices that webhooks should know of now; none if they cannot be read.
+pub(crate) async fn read(sites: &Sites) -> Option<Vec<Trouble>> {
+    let reading = async {
+        // In this order, a plan that ends in between is in one of the two.
+        let status = sites.status().await.ok()?;
+        let plans = sites.plans.latest().await.ok()?;
+        Some(due(&status, &plans, now_ms()))
+    };
+    timeout(READ_WITHIN, reading).await.ok()?
+}
+
+fn due(status: &SitesStatus, plans: &[Plan], now_ms: u64) -> Vec<Trouble> {
+    let is_younger = |trouble: &Trouble, ms| {
+        trouble
+            .since_ms
+            .is_some_and(|since| now_ms.saturating_sub(since) < ms)
+    };
+    let ended = plans
+        .iter()
+        .filter(|it| it.state == PlanState::Done || it.undone_by.is_some());
+    let mut due = Vec::new();
+    for plan in ended {
+        let moving = moving(plan);
+        if is_younger(&moving, SHORTEST_PLAN_MS) {
+            if plan.direction() == Direction::Evacuate && status.evacuation.is_none() {
+                due.push(evacuated(&plan.scenario.site));
+            }
+            due.push(moving);
+        }
+    }
+    due.extend(
+        troubles(status)
+            .filter(|it| it.kind != TroubleKind::SiteAtRisk || !is_younger(it, LASTS_MS)),
+    );
+    due
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_site_model::{Readiness, Risk, RiskKind};
+
+    use super::*;
+    use crate::domains::sites::fixtures::plan;
+
+    #[test]
+    fn a_quick_drill_is_heard_of_and_a_brief_risk_is_not() {
+        let risks = vec![Risk::new(RiskKind::Quorum, "bj", "no majority")];
+        let at_risk = vec![Readiness {
+            site: "bj".into(),
+            count: 1,
+            risks,
+            since_ms: 1_000,
+        }];
+        let status = SitesStatus {
+            at_risk,
+            ..SitesStatus::default()
+        };
+        let plans = [plan(PlanState::Done), plan(PlanState::Refused)];
+        let kinds =
+            |now_ms| Vec::from_iter(due(&status, &plans, now_ms).iter().map(|it| it.kind.name()));
+        assert_eq!(kinds(3_000), ["site-evacuated", "site-moving"]);
+        assert_eq!(kinds(1_000 + LASTS_MS), ["site-at-risk"]);
+    }
+}
