@@ -10,6 +10,10 @@ from servers import CART_QUERY
 PAGES = [
     ("overview", "/ui/", "Its lines have moved"),
     ("search", "/ui/search?find=sh", "Shanghai"),
+    ("sites", "/ui/sites", "in service"),
+    ("whole-site", "/ui/sites/site?name=sh", "Old answers last"),
+    ("new-hook", "/ui/sites/new-hook", "before the phase"),
+    ("new-window", "/ui/sites/new-window", "Time zone"),
     ("lines", "/ui/dns", "stands in"),
     ("health", "/ui/dns/health", "The voters decide."),
     ("site", "/ui/dns/site?name=sh", "Shanghai"),

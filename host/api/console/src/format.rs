@@ -40,6 +40,11 @@ pub(crate) fn duration(ms: f64, language: Language) -> String {
     }
 }
 
+/// Milliseconds without rounding, as a field of the kind `duration` takes them: `1h 30m`.
+pub(crate) fn exact_duration(ms: Option<u64>) -> Option<String> {
+    Some(humantime::format_duration(Duration::from_millis(ms?)).to_string())
+}
+
 pub(crate) fn bytes(count: u64) -> String {
     let units = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
     match units.into_iter().find(|(size, _)| count >= *size) {

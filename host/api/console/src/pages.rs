@@ -10,6 +10,7 @@ mod editors;
 mod group;
 mod history;
 mod overview;
+mod sites;
 mod zone;
 mod zone_files;
 
@@ -56,6 +57,7 @@ const PLUGINS: Source = ("plugins", "/api/v1/plugins");
 
 static AREAS: &[&[Page]] = &[
     overview::PAGES,
+    sites::PAGES,
     dns::PAGES,
     zone::PAGES,
     zone_files::PAGES,

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use axum::response::{Html, IntoResponse as _, Response};
 use http::StatusCode;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value, escape_formatter};
+use portolan_types::TroubleKind;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -70,6 +71,11 @@ fn environment() -> Environment<'static> {
     let mut hasher = DefaultHasher::new();
     files::ASSETS.hash(&mut hasher);
     templates.add_global("assets_version", hasher.finish());
+    let notices = TroubleKind::ALL.iter().filter(|it| it.is_notice());
+    templates.add_global(
+        "notice_kinds",
+        Value::from_iter(notices.map(|it| it.name())),
+    );
     language::register(&mut templates);
     templates.add_function("link", lists::link);
     templates.add_function("window", lists::window);
@@ -90,6 +96,7 @@ fn environment() -> Environment<'static> {
     templates.add_filter("json", format::json);
     templates.add_filter("reason", format::reason);
     templates.add_filter("utc", format::utc);
+    templates.add_filter("exact_duration", format::exact_duration);
     templates.add_filter("bytes", format::bytes);
     templates
 }

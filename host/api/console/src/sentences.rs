@@ -27,12 +27,13 @@ use self::translation::{Piece, translate};
 use crate::language::Language;
 
 /// The lines that stand for a string in the sources.
-const OF_SOURCES: [&str; 8] = [
+const OF_SOURCES: [&str; 9] = [
     include_str!("../sentences/clusters.txt"),
     include_str!("../sentences/group.txt"),
     include_str!("../sentences/health.txt"),
     include_str!("../sentences/lines.txt"),
     include_str!("../sentences/records.txt"),
+    include_str!("../sentences/sites.txt"),
     include_str!("../sentences/steering.txt"),
     include_str!("../sentences/troubles.txt"),
     include_str!("../sentences/zone-files.txt"),

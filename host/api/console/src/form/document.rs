@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `text:a/b`, `number:a/b`, `json:a/b` | is a string, a natural number, any JSON |
 //! | `list:a/b`, `rows:a/b` | is an array of words, or of lines |
+//! | `numbers:a/b` | is an array of natural numbers |
+//! | `duration:a/b` | is the milliseconds of a text such as `1h 30m` |
 //! | `fixed:a/b` | is JSON that the page has in a hidden field |
 //! | `object:a/b` | is an object, even if it has no members |
 //! | `clear:a/b` | is removed, if the field is not empty |
@@ -24,7 +26,9 @@ use super::{Form, Input, LONGEST_NAME, Places};
 use crate::failure::Failure;
 
 /// The kinds of fields that give a member its value, and that visitors fill in.
-const TYPED: [&str; 5] = ["text", "number", "list", "rows", "json"];
+const TYPED: [&str; 7] = [
+    "text", "number", "numbers", "duration", "list", "rows", "json",
+];
 /// Those that are hidden.
 const STRUCTURAL: [&str; 4] = ["fixed", "object", "array", "map"];
 /// The other kinds of fields that visitors see.
@@ -180,10 +184,11 @@ impl<'a> Builder<'a> {
             "list" | "rows" => items(kind, text),
             "text" => text.into(),
             _ if text.trim().is_empty() => "".into(),
-            "number" => match text.trim().parse::<u64>() {
-                Ok(number) => number.into(),
-                Err(_) => return Err(Failure::field(place, "is not a whole number of 0 or more")),
-            },
+            "number" => number(place, text)?,
+            "numbers" => words("list", text)
+                .map(|it| number(place, it))
+                .collect::<Result<Value, _>>()?,
+            "duration" => milliseconds(place, text)?,
             _ => parse(place, text)?,
         };
         let is_literal = matches!(kind, "json" | "fixed") && !text.trim().is_empty();
@@ -303,13 +308,33 @@ fn as_shown(kind: &str, value: &Value) -> Option<Value> {
     }
 }
 
+fn number(place: &str, text: &str) -> Result<Value, Failure> {
+    let number = text.trim().parse::<u64>().map(Value::from);
+    number.map_err(|_| Failure::field(place, "is not a whole number of 0 or more"))
+}
+
+fn milliseconds(place: &str, text: &str) -> Result<Value, Failure> {
+    let duration = humantime::parse_duration(text.trim()).ok();
+    let ms = duration.and_then(|it| u64::try_from(it.as_millis()).ok());
+    ms.map(Value::from).ok_or_else(|| {
+        Failure::field(
+            place,
+            "is not a duration with its unit, such as `30s` or `1h 30m`",
+        )
+    })
+}
+
 fn items(kind: &str, text: &str) -> Value {
+    words(kind, text).collect()
+}
+
+fn words<'a>(kind: &str, text: &'a str) -> impl Iterator<Item = &'a str> {
     let separators: &[char] = match kind {
         "list" => &[',', '，', '、', ' ', '\n'],
         _ => &['\n'],
     };
     let items = text.split(separators).map(str::trim);
-    items.filter(|item| !item.is_empty()).collect()
+    items.filter(|item| !item.is_empty())
 }
 
 fn is_empty(value: &Value) -> bool {

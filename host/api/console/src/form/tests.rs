@@ -50,6 +50,22 @@ const ROWS: &str = r#"
 "#;
 
 #[test]
+fn durations_and_lists_of_numbers_are_read_as_people_write_them() {
+    let sent = document("duration:a= 1h 30m\nnumbers:b=4，5, 6\nnumbers:c=,");
+    assert_eq!(sent, json!({"a": 5_400_000, "b": [4, 5, 6]}));
+    for (field, wrong) in [
+        ("duration:a", "90"),
+        ("duration:a", "999999999y"),
+        ("numbers:b", "4, x"),
+    ] {
+        assert_eq!(
+            blamed(&format!("{field}={wrong}"), json!({})).as_deref(),
+            Some(field)
+        );
+    }
+}
+
+#[test]
 fn fields_are_added_to_the_base_and_empty_ones_are_left_out() {
     let sent = document(
         r#"base={"d": "kept", "e": ["w"]}

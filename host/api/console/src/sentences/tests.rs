@@ -178,7 +178,7 @@ fn each_sentence_has_its_chinese_and_each_chinese_its_sentence() {
 fn whatever_makes_troubles_or_events_is_among_the_sources() {
     let named = named_sources();
     for area in [
-        "status", "dns", "clusters", "wasm", "group", "api", "portolan",
+        "status", "sites", "dns", "clusters", "wasm", "group", "api", "portolan",
     ] {
         for file in sources(&host().join(area)) {
             let code = product_code(&file);

@@ -1,0 +1,89 @@
+//! The pages of whole sites, and of their plans, hooks and windows.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::{Page, Source, page};
+
+const SITES: Source = ("sites", "/api/v1/sites");
+const PLANS: Source = ("plans", "/api/v1/site-plans");
+const CREDENTIALS: Source = ("credentials", "/api/v1/site-credentials");
+
+pub(super) static PAGES: &[Page] = &[
+    Page {
+        details: open_plan,
+        ..page("/ui/sites", "sites/list.html", &[SITES])
+    },
+    Page {
+        details: open_plan,
+        ..page(
+            "/ui/sites/site",
+            "sites/site.html",
+            &[
+                ("site", "/api/v1/sites/{name}"),
+                // A live page must not use up the quotas of providers.
+                ("forecast", "/api/v1/sites/{name}/check?providers=false"),
+                SITES,
+                PLANS,
+            ],
+        )
+    },
+    Page {
+        patience: Duration::from_secs(60),
+        ..page(
+            "/ui/sites/check",
+            "sites/check.html",
+            &[("forecast", "/api/v1/sites/{name}/check")],
+        )
+    },
+    page("/ui/sites/plans", "sites/plans.html", &[PLANS]),
+    page(
+        "/ui/sites/plan",
+        "sites/plan.html",
+        &[("plan", "/api/v1/site-plans/{id}")],
+    ),
+    page(
+        "/ui/sites/hooks",
+        "sites/hooks.html",
+        &[("hooks", "/api/v1/site-hooks"), CREDENTIALS],
+    ),
+    page(
+        "/ui/sites/new-hook",
+        "edit/hook.html",
+        &[SITES, CREDENTIALS],
+    ),
+    page(
+        "/ui/sites/hook",
+        "edit/hook.html",
+        &[("hook", "/api/v1/site-hooks/{name}"), SITES, CREDENTIALS],
+    ),
+    page(
+        "/ui/sites/new-credential",
+        "edit/credential.html",
+        &[CREDENTIALS],
+    ),
+    page(
+        "/ui/sites/credential",
+        "edit/credential.html",
+        &[("credential", "/api/v1/site-credentials/{name}")],
+    ),
+    page(
+        "/ui/sites/windows",
+        "sites/windows.html",
+        &[("windows", "/api/v1/site-windows"), PLANS],
+    ),
+    page("/ui/sites/new-window", "edit/window.html", &[SITES]),
+    page(
+        "/ui/sites/window",
+        "edit/window.html",
+        &[("schedule", "/api/v1/site-windows/{name}"), SITES],
+    ),
+];
+
+/// The plan that has begun and not ended. There is one at most.
+fn open_plan(answers: &Value) -> Vec<(String, String)> {
+    let mut sites = answers["sites"]["sites"].as_array().into_iter().flatten();
+    let id = sites.find_map(|site| site["plan"].as_u64());
+    Vec::from_iter(id.map(|id| ("plan".to_owned(), format!("/api/v1/site-plans/{id}"))))
+}
