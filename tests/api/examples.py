@@ -26,7 +26,7 @@ class Examples:
         self.operations = {it["operationId"]: (path, method, it) for path in paths for method, it in paths[path].items()}
         self.sent = set()
 
-    def send(self, name, query=None, body=None, status=None, **names):
+    def send(self, name, /, query=None, body=None, status=None, **names):
         """An answer other than `status`, or than a success, raises `OSError`."""
         path, method, operation = self.operations[name]
         names = {it["name"]: it["example"] for it in operation.get("parameters", []) if it["in"] == "path"} | names

@@ -9,7 +9,7 @@ from harness import PLUGINS, PORTOLAN, Process, eventually
 def test_every_operation_works_as_described(tmp_path):
     with examples(tmp_path) as api:
         api.furnish()
-        for part in (keys, dns, line_sources, clusters, plugins, members, the_rest):
+        for part in (keys, sites, dns, line_sources, clusters, plugins, members, the_rest):
             part(api)
         assert api.sent == set(api.operations)
 
@@ -23,6 +23,33 @@ def keys(api):
         api.send(name, id=lease)
     api.send("watch_keys", query={"from": 0})
     api.send("delete_key")
+
+
+def sites(api):
+    def reaches(plan, state):
+        eventually(state, lambda: api.send("get_site_plan", id=plan)["state"] == state)
+
+    api.send("put_site", code="bj", body={"addresses": {"ipv4": ["192.0.2.20"]}})
+    # A plan would wait out the TTL of the service.
+    api.send("delete_service")
+    api.all("put_credential get_credential list_credentials delete_credential")
+    api.all("put_window get_window list_windows delete_window put_hook get_hook list_hooks")
+    api.all("list_whole_sites get_whole_site forecast_loss_of_site forecast_loss_of_each_site")
+    eventually("a plan without risks", lambda: not api.send("evacuate_site")["forecast"]["risks"])
+    for name in ("second", "third"):
+        api.send("put_hook", name=name)
+    plan = api.send("evacuate_site")["id"]
+    api.send("apply_site_plan", id=plan)
+    for actions in (["pause_site_plan", "resume_site_plan"], ["reject_step", "skip_failed_step"], ["approve_step"]):
+        reaches(plan, "awaiting-approval")
+        for action in actions:
+            api.send(action, id=plan)
+    reaches(api.send("roll_back_site_plan", id=plan)["id"], "done")
+    reaches(api.send("evacuate_site", body={"apply": True})["id"], "awaiting-approval")
+    reaches(api.send("return_site")["id"], "done")
+    api.all("list_site_plans delete_hook")
+    api.send("delete_site", code="bj")
+    api.send("put_service")
 
 
 def dns(api):

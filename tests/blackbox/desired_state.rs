@@ -418,3 +418,75 @@ async fn a_cluster_follows_its_settings_and_is_never_pruned() {
     );
     git.run(&stage.group, "diff all.toml", 0).await;
 }
+
+const SITE_FILE: &str = "
+providers: {own: {plugin: local, zones: [example.com]}}
+sites:
+  sh: {lines: [default], addresses: {ipv4: [127.0.0.1]}, other_members: [1]}
+services:
+  shop: {zone: example.com, record: shop, follow: {namespace: ns, cluster: c}}
+site_credentials:
+  db: {origin: 'http://LOCALHOST:1/', value: {env: SITE_CREDENTIAL_DB_VALUE}}
+site_hooks:
+  promote: {site: sh, when: after, phase: data, call: {url: 'http://localhost:1/up', credential: db, allow_private: true}}
+site_windows:
+  move: {site: sh, action: drain, at: 2020-03-09 02:00, time_zone: Asia/Shanghai}
+";
+
+#[tokio::test]
+async fn hooks_credentials_and_windows_are_kept_in_files() {
+    let group = group(1).await;
+    let mut git = Repository {
+        home: TempDir::new().unwrap(),
+        variables: Vec::new(),
+    };
+    git.set("SITE_CREDENTIAL_DB_VALUE", SECRET);
+    git.write("sites.yaml", &SITE_FILE.replace("site: sh", "site: hs"));
+    let (_, misspelt) = git.run(&group, "apply sites.yaml", 2).await;
+    assert_eq!(
+        misspelt.matches("no site has the code hs").count(),
+        2,
+        "{misspelt}"
+    );
+    git.write("sites.yaml", SITE_FILE);
+    git.run(&group, "diff sites.yaml", 6).await;
+    git.run(&group, "site hook show promote", 3).await;
+    git.run(&group, "apply sites.yaml", 0).await;
+    git.run(&group, "diff sites.yaml", 0).await;
+
+    let (exported, _) = git.run(&group, "export", 0).await;
+    for part in [
+        "other_members: [1]",
+        "follow:",
+        "SITE_CREDENTIAL_DB_VALUE",
+        "credential: db",
+        "2020-03-09",
+    ] {
+        assert!(exported.contains(part), "{part}: {exported}");
+    }
+    git.write("all.yaml", &exported);
+    git.run(&group, "diff all.yaml --prune --no-secrets", 0)
+        .await;
+    git.set("SITE_CREDENTIAL_DB_VALUE", &format!("new-{SECRET}"));
+    git.run(&group, "diff all.yaml", 6).await;
+
+    // Only somebody who has the value can send it elsewhere.
+    git.replace("all.yaml", "localhost:1", "localhost:2");
+    let (_, refusal) = git.run(&group, "apply all.yaml --no-secrets", 2).await;
+    assert!(refusal.contains("must be given again"), "{refusal}");
+    git.run(&group, "apply all.yaml", 0).await;
+    git.run(&group, "diff all.yaml", 0).await;
+
+    git.write(
+        "none.yaml",
+        "{site_hooks: {}, site_credentials: {}, site_windows: {}}",
+    );
+    git.run(&group, "apply none.yaml --prune --yes", 0).await;
+    for gone in [
+        "hook show promote",
+        "credential show db",
+        "window show move",
+    ] {
+        git.run(&group, &format!("site {gone}"), 3).await;
+    }
+}

@@ -8,6 +8,7 @@ use portolan_dnssec::DnssecError;
 use portolan_line_data::LineDataError;
 use portolan_plugins::PluginsError;
 use portolan_shards::ShardsError;
+use portolan_site_model::SitesError;
 use portolan_steering::{ErrorKind, SteeringError};
 use portolan_troubles::WebhooksError;
 
@@ -44,6 +45,8 @@ pub enum DesiredError {
     #[error(transparent)]
     Shards(#[from] ShardsError),
     #[error(transparent)]
+    Sites(#[from] SitesError),
+    #[error(transparent)]
     Steering(#[from] SteeringError),
     #[error(transparent)]
     Webhooks(#[from] WebhooksError),
@@ -62,6 +65,7 @@ impl DesiredError {
             | Self::Dnssec(DnssecError::Invalid { at, message })
             | Self::LineData(LineDataError::Invalid { at, message })
             | Self::Shards(ShardsError::Invalid { at, message })
+            | Self::Sites(SitesError::Invalid { at, message })
             | Self::Steering(SteeringError::Invalid { at, message }) => {
                 Ok(InvalidField::new(at, message))
             }
@@ -80,6 +84,7 @@ impl DesiredError {
             | Self::Shards(
                 ShardsError::NotFound(_) | ShardsError::Conflict(_) | ShardsError::Policy(_),
             )
+            | Self::Sites(SitesError::NotFound(_) | SitesError::Conflict(_))
             | Self::Plugins(
                 PluginsError::Directory
                 | PluginsError::Component(_)
@@ -92,6 +97,12 @@ impl DesiredError {
             other => Err(other),
         }
     }
+}
+
+/// The field that the check of an entry by itself has refused.
+pub(crate) fn refused_field(error: impl Into<DesiredError>) -> InvalidField {
+    let refusal = error.into().into_refusal();
+    refusal.unwrap_or_else(|other| InvalidField::new("", other.to_string()))
 }
 
 impl From<StoreError> for DesiredError {

@@ -256,7 +256,10 @@ impl Planner<'_> {
         let obstacles = &mut self.plan.diff.obstacles;
         obstacles.extend(denied.map(|(at, why)| StateProblem::denied(&change.path, at, why)));
         for at in change.missing_secrets() {
-            let message = "has no value here, and the group has none to keep";
+            let message = match change.before.is_some() && !info.keeps_secrets {
+                true => "has no value here, and must be given again when another field changes",
+                false => "has no value here, and the group has none to keep",
+            };
             obstacles.push(StateProblem::new(&change.path, &at, message));
         }
     }

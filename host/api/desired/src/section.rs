@@ -8,10 +8,11 @@ use portolan_dns::InvalidField;
 use portolan_types::Revision;
 use schemars::SchemaGenerator;
 use secrecy::{ExposeSecret as _, SecretString};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::error::DesiredError;
-use crate::fields::Fields;
+use crate::fields::{Fields, parse};
 use crate::state::Context;
 
 /// Stands for a secret. In a request, it keeps the stored one.
@@ -31,6 +32,8 @@ pub(crate) struct SectionInfo {
     pub(crate) rights: Rights,
     /// The fields that are secrets, or maps of secrets. `tls.key` is one within another field.
     pub(crate) secrets: &'static [&'static str],
+    /// Whether a stored secret stays when other fields of its entry change.
+    pub(crate) keeps_secrets: bool,
     /// Whether an entry only has the settings of something that is created and deleted in another way. Then no entry is
     /// the same as an empty one.
     pub(crate) is_settings: bool,
@@ -57,6 +60,7 @@ impl SectionInfo {
             scope: Scope::Dns,
             rights: Rights::Whole,
             secrets: &[],
+            keeps_secrets: true,
             is_settings: false,
             is_batched: false,
         }
@@ -187,8 +191,16 @@ impl EntryChange {
         body.into()
     }
 
+    /// [`Self::body`] as a document that has the entry's name in its field `name`; none for a deletion.
+    pub(crate) fn document<T: DeserializeOwned>(&self) -> Result<Option<T>, InvalidField> {
+        let mut body = self.body();
+        body["name"] = self.name.as_str().into();
+        self.after.as_ref().map(|_| parse(&body)).transpose()
+    }
+
     pub(crate) fn stored_secret(&self, path: &str) -> Option<&SecretString> {
-        self.before.as_ref()?.secrets.get(path)
+        let stored = self.before.as_ref()?.secrets.get(path);
+        stored.filter(|_| self.section.info().keeps_secrets)
     }
 
     /// The paths of the secrets that are neither given nor stored. Such a change is only ever rehearsed.

@@ -1,11 +1,15 @@
 //! The sections of the desired state.
 
 mod clusters;
+mod known_sites;
 mod line_sources;
 mod plugins;
 mod providers;
 mod roles;
 mod services;
+mod site_credentials;
+mod site_hooks;
+mod site_windows;
 mod sites;
 mod webhooks;
 mod zones;
@@ -20,7 +24,7 @@ pub(crate) const SERVICES: &str = "services";
 pub(crate) const ZONES: &str = "zones";
 
 /// Each comes after those that it needs. Entries are written in this order, and deleted in the opposite one.
-pub(crate) static SECTIONS: [&dyn Section; 9] = [
+pub(crate) static SECTIONS: [&dyn Section; 12] = [
     &plugins::Plugins,
     &line_sources::LineSources,
     &providers::Providers,
@@ -29,6 +33,9 @@ pub(crate) static SECTIONS: [&dyn Section; 9] = [
     &zones::Zones,
     &webhooks::Webhooks,
     &clusters::Clusters,
+    &site_credentials::SiteCredentials,
+    &site_hooks::SiteHooks,
+    &site_windows::SiteWindows,
     &roles::Roles,
 ];
 

@@ -9,6 +9,7 @@ use portolan_dns::{Desired, InvalidField, ZoneName};
 use portolan_nameserver::ZoneSigning;
 use portolan_plugins::PluginTrust;
 use portolan_shards::Shards;
+use portolan_sites::Sites;
 use portolan_steering::{Catalogue, Steering, SteeringError};
 use portolan_steering_store::{DesiredSets, Scope as Names};
 use portolan_troubles::StatusMonitor;
@@ -34,6 +35,7 @@ pub struct DesiredState<'a> {
     pub plugins: &'a Arc<PluginTrust>,
     pub shards: &'a Shards,
     pub signing: &'a ZoneSigning,
+    pub sites: &'a Sites,
     pub steering: &'a Steering,
 }
 

@@ -30,7 +30,7 @@ const DOCUMENTS: [(Space, &str); 15] = [
 ];
 
 /// The options of queries whose values the audit shows. Any other may be a secret in the wrong place.
-const OPTIONS: [&str; 21] = [
+const OPTIONS: [&str; 22] = [
     "format",
     "replace",
     "skip",
@@ -50,6 +50,7 @@ const OPTIONS: [&str; 21] = [
     "prefix",
     "secrets",
     "status",
+    "step",
     "to",
     "zone",
 ];

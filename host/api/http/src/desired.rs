@@ -18,6 +18,8 @@ use crate::{ApiError, ApiState, Shared};
 /// As much as the files of the command line may have, and more for what their aliases and secrets add.
 const LIMIT: usize = 96 << 20;
 
+/// The kinds of entries whose changes the audit cannot read from their stored documents.
+const REPORTED: [&str; 4] = ["webhook", "hook", "credential", "window"];
 /// How many changes of an apply the audit names.
 const NAMED: usize = 20;
 /// A state takes many times its size in memory, so those above this size are worked on one after the other.
@@ -58,6 +60,7 @@ fn desired(state: &ApiState) -> DesiredState<'_> {
         plugins: &state.plugins,
         shards: &state.shards,
         signing: &state.signing,
+        sites: &state.sites,
         steering: &state.steering,
     }
 }
@@ -107,10 +110,13 @@ async fn apply(
     let (request, _turn) = read(&client, Verb::Write, request).await?;
     client.came_via(Via::Apply);
     let applied = desired(&state).apply(&client.identity, request).await?;
-    // Their documents are sealed as a whole, so the audit cannot tell by itself what has changed.
-    for change in applied.changes.iter().filter(|it| it.kind == "webhook") {
+    for change in applied
+        .changes
+        .iter()
+        .filter(|it| REPORTED.contains(&it.kind.as_str()))
+    {
         client.changed(
-            &format!("webhook/{}", change.name),
+            &format!("{}/{}", change.kind, change.name),
             &change.before,
             &change.after,
         );
@@ -119,8 +125,8 @@ async fn apply(
     let first = applied.changes.iter().take(NAMED);
     let first = Vec::from_iter(first.map(|it| format!("{} {}", it.kind, it.name))).join(", ");
     let note = format!("changes: {}, first {first}", applied.changes.len());
-    if let Some(supervisor) = client.supervisor.as_ref().filter(|_| !first.is_empty()) {
-        supervisor.edit(|it| it.entry.note = Some(note));
+    if !first.is_empty() {
+        client.note(note);
     }
     Ok(Json(applied))
 }

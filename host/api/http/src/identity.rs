@@ -64,6 +64,13 @@ impl Client {
         }
     }
 
+    /// Tells the audit what the path of the request does not say.
+    pub(crate) fn note(&self, note: String) {
+        if let Some(supervisor) = &self.supervisor {
+            supervisor.edit(|it| it.entry.note = Some(note));
+        }
+    }
+
     /// Tells the audit of a change that the documents in the store do not show. `None` stands for no value.
     pub(crate) fn changed(&self, what: &str, before: impl Serialize, after: impl Serialize) {
         if let Some(supervisor) = &self.supervisor {

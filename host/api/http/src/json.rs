@@ -93,7 +93,7 @@ pub(crate) fn parse<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &str) -> R
 }
 
 /// Parses a body, and keeps track of the path on the way, which the routes for single keys have no time for.
-fn parse_naming_field<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+pub(crate) fn parse_naming_field<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     let mut json = serde_json::Deserializer::from_slice(body);
     let mut track = serde_path_to_error::Track::new();
     let tracked = serde_path_to_error::Deserializer::new(Objects(&mut json), &mut track);

@@ -47,6 +47,7 @@ mod routes;
 mod search;
 mod serve;
 mod shards;
+mod sites;
 mod snapshot;
 mod sse;
 mod state;

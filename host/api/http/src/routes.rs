@@ -4,6 +4,7 @@ mod clusters;
 mod dns;
 mod group;
 mod keys;
+mod sites;
 mod webhooks;
 
 use std::sync::LazyLock;
@@ -19,7 +20,7 @@ use crate::openapi::document::document;
 use crate::route::{Route, route};
 
 /// All routes, under the tags of the description.
-pub(crate) fn table() -> [(&'static str, Vec<Route>); 12] {
+pub(crate) fn table() -> [(&'static str, Vec<Route>); 13] {
     let described = route("/openapi.json", Scope::Public)
         .get(description, "Describe the API")
         .also(|it| it.answers::<Map<String, Value>>(200));
@@ -27,6 +28,7 @@ pub(crate) fn table() -> [(&'static str, Vec<Route>); 12] {
         ("Keys", keys::native()),
         ("DNS", dns::native()),
         ("Clusters", clusters::all()),
+        ("Sites", sites::all()),
         ("Plugins", group::plugins()),
         ("Members", group::members()),
         ("Access", group::access()),

@@ -13,6 +13,7 @@ use portolan_nameserver::LinesView;
 use portolan_nameserver::ZoneSigning;
 use portolan_plugins::PluginTrust;
 use portolan_shards::Shards;
+use portolan_sites::Sites;
 use portolan_steering::Steering;
 use portolan_troubles::StatusMonitor;
 use prometheus::Registry;
@@ -35,6 +36,8 @@ pub struct ApiState {
     pub shards: Arc<Shards>,
     /// DNS steering.
     pub steering: Arc<Steering>,
+    /// Whole sites, and their evacuations.
+    pub sites: Arc<Sites>,
     /// Taking over what providers have.
     pub adoption: Adoption,
     /// The lines files of this member, if it answers DNS queries.

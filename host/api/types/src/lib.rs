@@ -20,6 +20,7 @@ pub mod plugins;
 pub mod record_sets;
 pub mod resource;
 pub mod search;
+pub mod sites;
 pub mod webhooks;
 
 pub use call::{Call, Precondition, SUBJECT_HEADER};

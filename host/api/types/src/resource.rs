@@ -3,9 +3,12 @@
 //! One declaration gives a resource its calls. The server derives its routes from the same declaration, and the
 //! command line its commands.
 
+use std::borrow::Cow;
+use std::marker::PhantomData;
+
 use http::Method;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -111,6 +114,23 @@ macro_rules! resource {
 }
 
 pub(crate) use {list, resource};
+
+/// The schema of a `T` that may leave out its `name`, because the path has it.
+pub struct NamedByPath<T>(PhantomData<T>);
+
+impl<T: JsonSchema> JsonSchema for NamedByPath<T> {
+    fn schema_name() -> Cow<'static, str> {
+        T::schema_name()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let mut schema = T::json_schema(generator);
+        if let Some(Value::Array(required)) = schema.get_mut("required") {
+            required.retain(|field| field != "name");
+        }
+        schema
+    }
+}
 
 /// The query of a request that has no options. The server ignores what a client sends in it.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]

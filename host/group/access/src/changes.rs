@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use portolan_consensus::documents::{DocumentError, Stored, guarded_put, until_settled};
-use portolan_consensus::{Consistency, Error as StoreError, Revision, Space, Txn};
+use portolan_consensus::{Consistency, Error as StoreError, Feature, Revision, Space, Txn};
 use portolan_types::now_ms;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,6 +14,7 @@ use crate::cache::{ROLES, TOKENS, USES};
 use crate::error::AccessError;
 use crate::holder::{Credential, Holder, LastUse, check_name};
 use crate::role::{BUILT_IN, Role, Rule, built_in};
+use crate::scope::Scope;
 use crate::token::{PREFIX, Token};
 
 /// The longest name in a certificate that counts (RFC 5280, ub-common-name). Characters.
@@ -257,6 +258,10 @@ impl Access {
         refuse_built_in(name)?;
         role.check()
             .map_err(|(at, message)| AccessError::invalid(at, message))?;
+        let has_sites = role.rules.iter().any(|it| it.scope == Scope::Sites);
+        if has_sites && !self.member.has_feature(Feature::Evacuations) {
+            return Err(AccessError::Upgrading);
+        }
         let key = format!("{ROLES}{name}");
         let set = until_settled(|| async {
             // So that the audit names the version that this one replaces.

@@ -82,19 +82,19 @@ mod tests {
             };
             (all(Verb::Read), all(Verb::Write))
         };
-        let everything = "status keys members dns shards plugins metrics access audit backup";
+        let everything = "status keys members dns shards sites plugins metrics access audit backup";
         assert_eq!(allowed("admin"), (everything.into(), everything.into()));
         assert_eq!(
             allowed("operator"),
             (
-                "status keys members dns shards plugins metrics audit backup".into(),
-                "keys dns shards".into()
+                "status keys members dns shards sites plugins metrics audit backup".into(),
+                "keys dns shards sites".into()
             )
         );
         assert_eq!(
             allowed("reader"),
             (
-                "status members dns shards plugins metrics audit".into(),
+                "status members dns shards sites plugins metrics audit".into(),
                 String::new()
             )
         );

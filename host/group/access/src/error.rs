@@ -85,6 +85,11 @@ pub enum AccessError {
     /// The current state does not allow it.
     #[error("{0}")]
     Conflict(String),
+    /// A member of an older release could not read the role.
+    #[error(
+        "the scope `sites` needs this release on all members; finish the upgrade, and try again"
+    )]
+    Upgrading,
     /// The role does not have the revision that the request expects.
     #[error(
         "the role {0} is not as the request expects: it was created or changed in the meantime"

@@ -36,6 +36,8 @@ pub enum Scope {
     Dns,
     /// Sharded clusters and their nodes.
     Shards,
+    /// Whole sites: forecasts, evacuations, hooks and windows. It spans all zones and clusters.
+    Sites,
     /// Plugins, and the hosts that they may reach.
     Plugins,
     /// Metrics.
@@ -50,12 +52,13 @@ pub enum Scope {
 
 impl Scope {
     /// Those that a role can name.
-    pub const GRANTABLE: [Self; 10] = [
+    pub const GRANTABLE: [Self; 11] = [
         Self::Status,
         Self::Keys,
         Self::Members,
         Self::Dns,
         Self::Shards,
+        Self::Sites,
         Self::Plugins,
         Self::Metrics,
         Self::Access,
@@ -75,6 +78,7 @@ impl Scope {
             Self::Members => "members",
             Self::Dns => "dns",
             Self::Shards => "shards",
+            Self::Sites => "sites",
             Self::Plugins => "plugins",
             Self::Metrics => "metrics",
             Self::Access => "access",
@@ -95,6 +99,7 @@ impl Scope {
             Self::Members => "members",
             Self::Dns => "DNS",
             Self::Shards => "sharded clusters",
+            Self::Sites => "whole sites and their plans",
             Self::Plugins => "plugins and their grants",
             Self::Metrics => "metrics",
             Self::Access => "tokens and roles",

@@ -138,7 +138,7 @@ impl Section for Clusters {
             if differs("tls") || !change.secrets.is_empty() {
                 let tls = tls::wanted(before, after, context.is_rehearsal)?;
                 let set = shards.set_tls(namespace, name, tls, context.is_rehearsal);
-                set.await?;
+                set.await.map_err(|error| within("tls.", error))?;
             }
             if differs("placement") {
                 let wanted = cluster.placement.unwrap_or_default();

@@ -7,7 +7,7 @@ use secrecy::ExposeSecret as _;
 use serde_json::Value;
 
 use super::LINE_SOURCES;
-use crate::error::DesiredError;
+use crate::error::refused_field;
 use crate::fields::{Fields, refuse_name};
 use crate::schema::{entry_schema, secret_url};
 use crate::section::{Entries, Entry, EntryChange, SET, Section, SectionFuture, SectionInfo};
@@ -33,10 +33,7 @@ impl Section for LineSources {
 
     fn normalize(&self, _name: &str, given: &mut Fields) -> Result<Fields, InvalidField> {
         refuse_name(given, "name")?;
-        let spec = LineSourceSpec::parse(given.clone().into()).map_err(|error| {
-            let refusal = DesiredError::from(error).into_refusal();
-            refusal.unwrap_or_else(|other| InvalidField::new("", other.to_string()))
-        })?;
+        let spec = LineSourceSpec::parse(given.clone().into()).map_err(refused_field)?;
         Ok(spec.fields())
     }
 

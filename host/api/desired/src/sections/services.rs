@@ -53,29 +53,45 @@ fn normal(service: &Service) -> Fields {
     fields
 }
 
-/// Refuses what a role that is limited to zones may not set on the route of a service either.
+/// Refuses what a role that is limited to zones or clusters may not set on the route of a service either.
 async fn check_reach(context: &Context<'_>, change: &EntryChange) -> Result<(), DesiredError> {
     let Some(after) = &change.after else {
         return Ok(());
     };
     // Who may not write the zone only gets a diff.
     let may_write = context.may(Scope::Dns, Verb::Write, INFO.target(&change.name, after));
-    if !may_write || context.may(Scope::Dns, Verb::Write, Target::All) {
+    let has_all_zones = context.may(Scope::Dns, Verb::Write, Target::All);
+    if !may_write || has_all_zones && !after.fields.contains_key("follow") {
         return Ok(());
     }
     let service: Service = parse_with(&after.written, &json!({"name": change.name}))?;
     let store = &context.state.steering.store;
     let before = store.load_service(&service.name, Stale).await?;
     let before = before.map(|it| it.document);
+    let require = |field: &str, verb, cluster: String| {
+        let allowed = context.who.may(Scope::Shards, verb, Target::One(&cluster));
+        allowed.map_err(|why| DesiredError::Denied(InvalidField::new(field, why.to_string())))
+    };
+    if let Some(it) = &service.follow
+        && before.as_ref().is_none_or(|it| it.follow != service.follow)
+    {
+        require(
+            "follow",
+            Verb::Write,
+            format!("{}/{}", it.namespace, it.cluster),
+        )?;
+    }
+    if has_all_zones {
+        return Ok(());
+    }
     if let ServiceTarget::Cluster(it) = &service.target
         && before.as_ref().is_none_or(|it| it.target != service.target)
     {
-        let cluster = format!("{}/{}", it.namespace, it.cluster);
-        let allowed = context
-            .who
-            .may(Scope::Shards, Verb::Read, Target::One(&cluster));
-        allowed
-            .map_err(|why| DesiredError::Denied(InvalidField::new("target", why.to_string())))?;
+        require(
+            "target",
+            Verb::Read,
+            format!("{}/{}", it.namespace, it.cluster),
+        )?;
     }
     let services = &context.catalogue.services;
     let field = services.beyond_its_zone(&service, before.as_ref()).await?;

@@ -32,12 +32,17 @@ fn may(client: &Client, verb: Verb, zone: &ZoneName) -> Result<(), ApiError> {
     client.may(Scope::Dns, verb, Target::One(zone.as_str()))
 }
 
+fn may_change_all(client: &Client, scope: Scope) -> bool {
+    client.may(scope, Verb::Write, Target::All).is_ok()
+}
+
 /// A site as a client sees it. A role with some zones gets what its services depend on, but not how the site is checked
 /// or how its addresses are detected.
 pub(crate) fn site(client: &Client, mut view: SiteView) -> SiteView {
     if client.may(Scope::Dns, Verb::Read, Target::All).is_err() {
         let site = &mut view.site;
         (site.check, site.check_address, site.member) = (None, None, None);
+        site.other_members.clear();
         site.addresses
             .retain(|_, it| matches!(it, Addresses::Fixed(_)));
         view.reason = String::new();
@@ -52,7 +57,9 @@ pub(super) async fn check(
     change: Change<'_>,
 ) -> Result<Option<Revision>, ApiError> {
     let (client, name) = (write.client, write.name);
-    if client.may(Scope::Dns, Verb::Write, Target::All).is_ok() {
+    let follows =
+        matches!(change, Change::Put(body) | Change::Patch(body) if !body["follow"].is_null());
+    if may_change_all(client, Scope::Dns) && (!follows || may_change_all(client, Scope::Shards)) {
         return Ok(write.revision);
     }
     let is_put = matches!(change, Change::Put(_));
@@ -92,7 +99,7 @@ pub(super) async fn check_revert(
     zone: &str,
     spec: &RevertSpec,
 ) -> Result<(), ApiError> {
-    if client.may(Scope::Dns, Verb::Write, Target::All).is_ok() {
+    if may_change_all(client, Scope::Dns) && may_change_all(client, Scope::Shards) {
         return Ok(());
     }
     for (before, service) in state
@@ -112,6 +119,17 @@ async fn check_reach(
     service: &Service,
     before: Option<&Service>,
 ) -> Result<(), ApiError> {
+    // The service has a say in where the cluster's masters are replaced.
+    if let Some(it) = &service.follow
+        && before.is_none_or(|before| before.follow != service.follow)
+    {
+        let cluster = format!("{}/{}", it.namespace, it.cluster);
+        let allowed = client.may(Scope::Shards, Verb::Write, Target::One(&cluster));
+        allowed.map_err(|refusal| refusal.at("follow"))?;
+    }
+    if may_change_all(client, Scope::Dns) {
+        return Ok(());
+    }
     // Its records would show the addresses of the cluster's nodes.
     if let portolan_lines::Target::Cluster(it) = &service.target
         && before.is_none_or(|before| before.target != service.target)

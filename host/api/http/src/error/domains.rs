@@ -15,6 +15,7 @@ use portolan_kv::KvError;
 use portolan_line_data::LineDataError;
 use portolan_plugins::PluginsError;
 use portolan_shards::ShardsError;
+use portolan_site_model::SitesError;
 use portolan_steering::{ErrorKind, SteeringError};
 use portolan_troubles::WebhooksError;
 
@@ -144,6 +145,11 @@ impl From<AccessError> for ApiError {
             AccessError::Invalid { at, message } => Self::invalid(message).at(at),
             AccessError::NotFound(message) => Self::not_found(message),
             AccessError::Conflict(message) => Self::new(StatusCode::CONFLICT, "conflict", message),
+            AccessError::Upgrading => Self::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "unavailable",
+                error.to_string(),
+            ),
             AccessError::Changed(_) => {
                 let status = StatusCode::PRECONDITION_FAILED;
                 Self::new(status, "changed_meanwhile", error.to_string())
@@ -213,6 +219,21 @@ impl From<SteeringError> for ApiError {
             at,
             ..Self::new(status, code, error.message())
         }
+    }
+}
+
+impl From<SitesError> for ApiError {
+    fn from(error: SitesError) -> Self {
+        let (status, code) = match error {
+            SitesError::Store(DocumentError::Store(store)) => return store.into(),
+            SitesError::Invalid { at, message } => return Self::invalid(message).at(at),
+            SitesError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
+            SitesError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
+            SitesError::Precondition(_) => (StatusCode::PRECONDITION_FAILED, "changed_meanwhile"),
+            SitesError::Unavailable(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
+            SitesError::Store(_) => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
+        };
+        Self::new(status, code, error.to_string())
     }
 }
 
@@ -312,6 +333,7 @@ impl From<DesiredError> for ApiError {
             DesiredError::LineData(error) => error.into(),
             DesiredError::Plugins(error) => error.into(),
             DesiredError::Shards(error) => error.into(),
+            DesiredError::Sites(error) => error.into(),
             DesiredError::Steering(error) => error.into(),
             DesiredError::Webhooks(error) => error.into(),
         }

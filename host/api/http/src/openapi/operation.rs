@@ -28,6 +28,10 @@ const PATH_PARAMETERS: &[(&str, &str, &str)] = &[
     ("record-sets", "The set's name: `@`, relative to the zone, or in full.", r#""mail""#),
     ("{name}", "The type of its records.", r#""A""#),
     ("sites", "The site's code.", r#""sh""#),
+    ("site-plans", "The plan's id.", "1"),
+    ("site-hooks", "The hook's name.", r#""warm""#),
+    ("site-credentials", "The credential's name.", r#""patroni""#),
+    ("site-windows", "The window's name.", r#""monthly""#),
     ("services", "The service's name.", r#""shop""#),
     ("line-sources", "The line source's name.", r#""chinanet""#),
     ("webhooks", "The webhook's name.", r#""oncall""#),
@@ -40,11 +44,12 @@ const PATH_PARAMETERS: &[(&str, &str, &str)] = &[
     ("{id}", "`cancel`, `pause` or `resume`.", r#""pause""#),
 ];
 
-/// What the names after a segment look like.
-fn pattern(before: &str) -> Option<&'static str> {
+/// What the names of a parameter look like, by the segment before it.
+fn pattern(before: &str, parameter: &str) -> Option<&'static str> {
     match before {
         "namespaces" | "clusters" => Some("^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,127}$"),
-        "sites" => Some("^[A-Za-z0-9]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?$"),
+        // A site that only nodes name need not be a code.
+        "sites" if parameter == "code" => Some("^[A-Za-z0-9]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?$"),
         "nodes" => Some("^[A-Za-z0-9]{40}$"),
         "{id}" => Some("^(cancel|pause|resume)$"),
         _ => None,
@@ -174,7 +179,7 @@ impl<'a> Operation<'a> {
                 parameter["description"] = json!(text);
                 parameter["example"] = example.parse().unwrap_or_default();
             }
-            if let Some(pattern) = pattern(before) {
+            if let Some(pattern) = pattern(before, name) {
                 parameter["schema"]["pattern"] = pattern.into();
             }
             self.parameters.push(parameter);

@@ -167,6 +167,33 @@ GET    /api/v1/dns/checks                                     reader operator ad
 GET    /api/v1/dns/health                                     reader operator admin
 GET    /api/v1/dns/survivor                                   reader operator admin
 GET    /api/v1/dns/events                                     reader operator admin
+GET    /api/v1/sites                                          reader operator admin
+GET    /api/v1/sites/{site}                                   reader operator admin
+GET    /api/v1/sites/{site}/check                             reader operator admin
+GET    /api/v1/site-check                                     reader operator admin
+POST   /api/v1/sites/{site}/evacuate                          operator admin
+POST   /api/v1/sites/{site}/return                            operator admin
+GET    /api/v1/site-plans                                     reader operator admin
+GET    /api/v1/site-plans/{id}                                reader operator admin
+POST   /api/v1/site-plans/{id}/apply                          operator admin
+POST   /api/v1/site-plans/{id}/pause                          operator admin
+POST   /api/v1/site-plans/{id}/resume                         operator admin
+POST   /api/v1/site-plans/{id}/skip                           operator admin
+POST   /api/v1/site-plans/{id}/approve                        operator admin
+POST   /api/v1/site-plans/{id}/reject                         operator admin
+POST   /api/v1/site-plans/{id}/rollback                       operator admin
+GET    /api/v1/site-hooks                                     reader operator admin
+GET    /api/v1/site-hooks/{name}                              reader operator admin
+PUT    /api/v1/site-hooks/{name}                              operator admin
+DELETE /api/v1/site-hooks/{name}                              operator admin
+GET    /api/v1/site-credentials                               reader operator admin
+GET    /api/v1/site-credentials/{name}                        reader operator admin
+PUT    /api/v1/site-credentials/{name}                        operator admin
+DELETE /api/v1/site-credentials/{name}                        operator admin
+GET    /api/v1/site-windows                                   reader operator admin
+GET    /api/v1/site-windows/{name}                            reader operator admin
+PUT    /api/v1/site-windows/{name}                            operator admin
+DELETE /api/v1/site-windows/{name}                            operator admin
 GET    /api/v1/controller/leader                              reader operator admin
 GET    /api/v1/namespaces                                     reader operator admin
 POST   /api/v1/namespaces                                     operator admin
@@ -214,9 +241,10 @@ DELETE …/shards/{shard}/nodes/{id}                            operator admin
 const CLUSTER: &str = "/api/v1/namespaces/{namespace}/clusters/{cluster}";
 
 /// A value for each parameter of a path.
-const PARAMETERS: [(&str, &str); 11] = [
+const PARAMETERS: [(&str, &str); 12] = [
     ("{name}", "nothing"),
     ("{zone}", "example.com"),
+    ("{site}", "sh"),
     ("{code}", "sh"),
     ("{type}", "A"),
     ("{namespace}", "ns"),

@@ -17,6 +17,9 @@ use portolan_keyring::{KeyOptions, Keyring};
 use portolan_plugins::{PluginTrust, TrustMode};
 use portolan_sandbox::{Plugins, Sandbox, SandboxOptions};
 use portolan_shards::{Shards, ShardsOptions};
+use portolan_site_data::SiteData;
+use portolan_site_traffic::SiteTraffic;
+use portolan_sites::{HookCaller, Sites};
 use portolan_steering::{
     NoClusters, PluginProviders, Ports, Steering, SteeringOptions, Verifier, VerifyOptions,
 };
@@ -37,6 +40,7 @@ mod nodes;
 mod openapi;
 mod secure;
 mod server;
+mod sites;
 mod strangers;
 
 pub(super) struct Daemon {
@@ -124,16 +128,23 @@ impl Daemon {
         let steering = Steering::new(member.clone(), ports, options, &registry).unwrap();
         let lets_all_in = !access.required;
         let access = Access::new(member.clone(), access, lets_all_in, home).unwrap();
+        let shards = Shards::new(
+            member.clone(),
+            Engines::new("portolan"),
+            Arc::new(plugins.clone()),
+            ShardsOptions::default(),
+            &registry,
+        )
+        .unwrap();
+        let ports = portolan_sites::Ports {
+            traffic: Arc::new(SiteTraffic::new(Arc::clone(&steering))),
+            data: Arc::new(SiteData::new(member.clone(), Arc::clone(&shards))),
+            caller: HookCaller::new(None, None).unwrap(),
+        };
         let domains = Domains {
             member: member.clone(),
-            shards: Shards::new(
-                member.clone(),
-                Engines::new("portolan"),
-                Arc::new(plugins.clone()),
-                ShardsOptions::default(),
-                &registry,
-            )
-            .unwrap(),
+            shards,
+            sites: Sites::new(member.clone(), ports, &registry).unwrap(),
             backups: Backups::new(member.clone(), BackupOptions::default(), &registry).unwrap(),
             plugins: PluginTrust::new(member.clone(), plugins, TrustMode::Accepted, data.path()),
             lines: None,
@@ -156,6 +167,7 @@ impl Daemon {
             ),
             access: Arc::clone(&access),
             shards: Arc::clone(&domains.shards),
+            sites: Arc::clone(&domains.sites),
             hosts: Arc::new(Hosts::new(
                 member.clone(),
                 vec!["portolan.example".parse().unwrap()],

@@ -1,0 +1,46 @@
+//! The sites that hooks and windows may name. Their domain only knows those that run, and not those of a draft.
+
+use portolan_consensus::Consistency::Stale;
+use portolan_dns::InvalidField;
+use portolan_site_model::is_same_site;
+use serde_json::Value;
+
+use super::clusters::Clusters;
+use crate::error::DesiredError;
+use crate::section::{EntryChange, Section as _};
+use crate::state::Context;
+
+/// The changes whose `site` or `to` is neither a site of DNS steering nor that of a node, by their indexes.
+pub(super) async fn unknown_sites(
+    context: &Context<'_>,
+    changes: &[&EntryChange],
+) -> Result<Vec<(usize, InvalidField)>, DesiredError> {
+    let steered = context.state.steering.store.load_sites(Stale).await?;
+    let clusters = Clusters.load(context).await?;
+    let placements = clusters
+        .values()
+        .filter_map(|it| it.fields.get("placement").and_then(Value::as_object));
+    let of_nodes = placements
+        .flatten()
+        .filter_map(|(_, it)| it["site"].as_str());
+    let known = Vec::from_iter(
+        steered
+            .iter()
+            .map(|it| it.document.code.as_str())
+            .chain(of_nodes),
+    );
+    let mut unknown = Vec::new();
+    for (index, change) in changes.iter().enumerate() {
+        for field in ["site", "to"] {
+            if let Some(site) = change.after.as_ref().and_then(|it| it.text(field))
+                && !known.iter().any(|it| is_same_site(it, site))
+            {
+                let message = format!(
+                    "no site has the code {site}; add it to `sites`, or to the `placement` of a node"
+                );
+                unknown.push((index, InvalidField::new(field, message)));
+            }
+        }
+    }
+    Ok(unknown)
+}

@@ -1,0 +1,60 @@
+//! The routes of whole sites, with their plans, hooks, credentials and windows.
+
+use portolan_access::Scope;
+use portolan_api_types::resource::Resource as _;
+use portolan_api_types::sites::{
+    CHECK, CredentialResource, Direction, HookResource, PLANS, PlanAction, PlanRequest, SITES,
+    WindowResource,
+};
+use serde_json::json;
+
+use crate::resource::routes_at;
+use crate::route::{Route, route};
+use crate::sites;
+
+pub(super) fn all() -> Vec<Route> {
+    let mut routes = vec![
+        route(SITES, Scope::Sites).get(sites::list, "List whole sites"),
+        of_site("").get(sites::show, "Get a whole site"),
+        of_site("/check").get(sites::check, "Forecast the loss of a site"),
+        route(CHECK, Scope::Sites).get(sites::check_all, "Forecast the loss of each site"),
+        moving(Direction::Evacuate, "Evacuate a site").example(json!({"to": "bj"})),
+        moving(Direction::Return, "Return a site").example(json!({"apply": true})),
+        route(PLANS, Scope::Sites).get(sites::plans, "List site plans"),
+        of_plan("").get(sites::plan, "Get a site plan"),
+        acting(PlanAction::Apply, "Apply a site plan"),
+        acting(PlanAction::Pause, "Pause a site plan"),
+        acting(PlanAction::Resume, "Resume a site plan"),
+        acting(PlanAction::Skip, "Skip a failed step"),
+        acting(PlanAction::Approve, "Approve a step"),
+        acting(PlanAction::Reject, "Reject a step"),
+        acting(PlanAction::Rollback, "Roll back a site plan"),
+    ];
+    routes.extend(routes_at::<HookResource>(HookResource::PATH, ""));
+    routes.extend(routes_at::<CredentialResource>(
+        CredentialResource::PATH,
+        "",
+    ));
+    routes.extend(routes_at::<WindowResource>(WindowResource::PATH, ""));
+    routes
+}
+
+fn of_site(rest: &str) -> Route {
+    route(format!("{SITES}/{{site}}{rest}"), Scope::Sites)
+}
+
+fn of_plan(rest: &str) -> Route {
+    route(format!("{PLANS}/{{id}}{rest}"), Scope::Sites)
+}
+
+fn moving(direction: Direction, summary: &str) -> Route {
+    let create = move |state, site, request| sites::create_plan(direction, state, site, request);
+    of_site(&format!("/{direction}"))
+        .post(create, summary)
+        .also(|it| it.may_take::<PlanRequest>())
+}
+
+fn acting(action: PlanAction, summary: &str) -> Route {
+    let act = move |state, client, id, step| sites::act(action, state, client, id, step);
+    of_plan(&format!("/{action}")).post(act, summary)
+}

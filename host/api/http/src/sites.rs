@@ -1,0 +1,135 @@
+//! Whole sites: their forecasts, and the plans that evacuate them and bring them back.
+
+mod resources;
+
+use axum::extract::{Request, State};
+use portolan_api_types::sites::{
+    CheckOptions, Direction, ExpectedStep, Forecast, ForecastList, Plan, PlanAction, PlanRequest,
+    PlanView, SitePlanList, SiteView, WholeSiteList,
+};
+
+use crate::identity::Client;
+use crate::json::{self, Json};
+use crate::params::{Names, Params};
+use crate::replies::Created;
+use crate::{ApiError, Shared};
+
+/// The largest request for a plan. Bytes.
+const REQUEST_LIMIT: usize = 16 << 10;
+
+/// `GET /api/v1/sites`
+pub(crate) async fn list(State(state): Shared) -> Result<Json<WholeSiteList>, ApiError> {
+    Ok(Json(state.sites.list().await?.into()))
+}
+
+/// `GET /api/v1/sites/{site}`
+pub(crate) async fn show(
+    State(state): Shared,
+    Names(site): Names,
+) -> Result<Json<SiteView>, ApiError> {
+    Ok(Json(state.sites.show(&site).await?))
+}
+
+/// `GET /api/v1/sites/{site}/check`
+pub(crate) async fn check(
+    State(state): Shared,
+    Names(site): Names,
+    Params(options): Params<CheckOptions>,
+) -> Result<Json<Forecast>, ApiError> {
+    let forecasts = state
+        .sites
+        .check(Some(&site), options.providers.unwrap_or(true));
+    let forecast = forecasts.await?.pop().map(Json);
+    forecast.ok_or_else(|| ApiError::not_found(format!("there is no site {site}")))
+}
+
+/// `GET /api/v1/site-check`
+pub(crate) async fn check_all(
+    State(state): Shared,
+    Params(options): Params<CheckOptions>,
+) -> Result<Json<ForecastList>, ApiError> {
+    let forecasts = state.sites.check(None, options.providers.unwrap_or(true));
+    Ok(Json(forecasts.await?.into()))
+}
+
+/// `POST /api/v1/sites/{site}/evacuate` and `…/return`
+pub(crate) async fn create_plan(
+    direction: Direction,
+    State(state): Shared,
+    Names(site): Names,
+    request: Request,
+) -> Result<Created<PlanView>, ApiError> {
+    let client = Client::of(request.extensions())?;
+    let body = json::read(request, REQUEST_LIMIT).await?;
+    let request: PlanRequest = match body.trim_ascii().is_empty() {
+        true => PlanRequest::default(),
+        false => json::parse_naming_field(&body)?,
+    };
+    let view = state.sites.plans.create(&site, direction, &request).await?;
+    client.note(summary(&view.plan));
+    Ok(Created(view))
+}
+
+/// `GET /api/v1/site-plans`
+pub(crate) async fn plans(State(state): Shared) -> Result<Json<SitePlanList>, ApiError> {
+    Ok(Json(state.sites.plans.list().await?.into()))
+}
+
+/// `GET /api/v1/site-plans/{id}`
+pub(crate) async fn plan(
+    State(state): Shared,
+    Names(id): Names<u64>,
+) -> Result<Json<PlanView>, ApiError> {
+    Ok(Json(state.sites.plans.show(id).await?))
+}
+
+/// `POST /api/v1/site-plans/{id}/apply`, and the other actions.
+pub(crate) async fn act(
+    action: PlanAction,
+    State(state): Shared,
+    client: Client,
+    Names(id): Names<u64>,
+    Params(ExpectedStep { mut step }): Params<ExpectedStep>,
+) -> Result<Json<PlanView>, ApiError> {
+    let plans = &state.sites.plans;
+    // The audit names the step that a person has decided on, so the action must hold for that one alone.
+    if step.is_none()
+        && matches!(
+            action,
+            PlanAction::Skip | PlanAction::Approve | PlanAction::Reject
+        )
+    {
+        step = plans.show(id).await?.plan.current().map(|(index, _)| index);
+    }
+    let view = plans.act(id, action, step).await?;
+    let plan = &view.plan;
+    client.note(
+        match step
+            .and_then(|it| plan.steps.get(it))
+            .filter(|_| plan.id == id)
+        {
+            Some(step) => format!("step {} of {}", step.name(), summary(plan)),
+            None => summary(plan),
+        },
+    );
+    Ok(Json(view))
+}
+
+/// For the audit: `plan 3 (evacuation of sh to bj, traffic-first, forced): running`.
+fn summary(plan: &Plan) -> String {
+    let Plan {
+        id,
+        scenario,
+        order,
+        state,
+        ..
+    } = plan;
+    let (change, site) = (scenario.change, &scenario.site);
+    let to = scenario
+        .to
+        .as_ref()
+        .map(|to| format!(" to {to}"))
+        .unwrap_or_default();
+    let forced = if plan.force { ", forced" } else { "" };
+    format!("plan {id} ({change} of {site}{to}, {order}{forced}): {state}")
+}

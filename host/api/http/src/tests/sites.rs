@@ -1,0 +1,85 @@
+//! Who may move sites.
+
+use portolan_access::{Access, AccessError, AccessOptions, Role};
+use portolan_consensus::{Member, Versions, testing};
+use serde_json::{Value, json};
+
+use super::{Daemon, text};
+
+#[tokio::test]
+async fn rights_on_zones_and_clusters_give_none_on_sites() {
+    let daemon = Daemon::closed().await;
+    let rules = ["dns:read,write", "shards:read,write:shop/*"].map(|it| it.parse().unwrap());
+    let role = Role {
+        description: String::new(),
+        rules: rules.into(),
+    };
+    daemon.access.set_role("shop", role).await.unwrap();
+    let token = daemon.token("shop", "shop").await;
+
+    let routes = crate::routes().into_iter();
+    let routes = Vec::from_iter(routes.filter(|it| it.template.starts_with("/api/v1/site")));
+    assert!(routes.len() > 20);
+    for route in routes {
+        let path = route.template.replace(['{', '}'], "");
+        assert_eq!(
+            daemon
+                .status(&token, route.method.as_str(), &path, "")
+                .await,
+            403,
+            "{path}"
+        );
+    }
+    let (_, exported) = text(
+        daemon
+            .with(&token, "GET", "/api/v1/desired-state", "")
+            .await,
+    )
+    .await;
+    let exported: Value = serde_json::from_str(&exported).unwrap();
+    assert!(exported["state"]["sites"].is_object() && exported["state"]["site_hooks"].is_null());
+
+    // A service that follows a cluster has a say in its failovers.
+    for (namespace, is_refused) in [("bank", true), ("shop", false)] {
+        let service = json!({"zone": "a.test", "record": "a", "follow": {"namespace": namespace, "cluster": "c"}});
+        let state = json!({"state": {"services": {"a": service}}});
+        for (method, path, body) in [
+            ("PUT", "/api/v1/dns/services/a", service.to_string()),
+            ("POST", "/api/v1/desired-state/apply", state.to_string()),
+        ] {
+            let (status, answer) = text(daemon.with(&token, method, path, &body).await).await;
+            assert_eq!(status == 403, is_refused, "{path}: {answer}");
+        }
+    }
+    daemon.member.lifecycle().shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn no_role_gets_the_scope_while_a_member_could_not_read_it() {
+    let data = tempfile::tempdir().unwrap();
+    let first_release = Versions {
+        features: 1,
+        ..Versions::default()
+    };
+    let member = Member::start_as(testing::options(data.path()), first_release)
+        .await
+        .unwrap();
+    testing::until_ready(&member).await;
+    let access = Access::new(
+        member.clone(),
+        AccessOptions::default(),
+        true,
+        data.path().into(),
+    )
+    .unwrap();
+    let role = Role {
+        description: String::new(),
+        rules: vec!["sites:read".parse().unwrap()],
+    };
+    let refused = access.set_role("watcher", role).await;
+    assert!(
+        matches!(refused, Err(AccessError::Upgrading)),
+        "{refused:?}"
+    );
+    member.lifecycle().shutdown().await.unwrap();
+}

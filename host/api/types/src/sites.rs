@@ -1,0 +1,122 @@
+//! Whole sites: what would happen without one, the plans that move one, and their hooks and windows.
+
+use http::Method;
+pub use portolan_site_model::{
+    Credential, CredentialView, Direction, Forecast, Hook, Plan, PlanAction, PlanRequest, PlanView,
+    SiteView, Window, WindowView,
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::Call;
+use crate::resource::{NamedByPath, NoOptions, list, resource, segment, with_query};
+
+/// The path of the list of sites.
+pub const SITES: &str = "/api/v1/sites";
+/// The path of the forecasts for all sites.
+pub const CHECK: &str = "/api/v1/site-check";
+/// The path of the list of plans.
+pub const PLANS: &str = "/api/v1/site-plans";
+
+resource! {
+    /// The operator's own steps.
+    HookResource: "hook" at "/api/v1/site-hooks" by "name",
+    list: HookList as "SiteHooks" { hooks: [Hook] },
+    put: NamedByPath<Hook>, NoOptions,
+    delete: NoOptions,
+}
+
+resource! {
+    /// The credentials of hooks, without their values.
+    CredentialResource: "credential" at "/api/v1/site-credentials" by "name",
+    list: CredentialList as "HookCredentials" { credentials: [CredentialView] },
+    put: NamedByPath<Credential>, NoOptions,
+    delete: NoOptions,
+}
+
+resource! {
+    /// The scheduled evacuations, drains and drills.
+    WindowResource: "window" at "/api/v1/site-windows" by "name",
+    list: WindowList as "SiteWindows" { windows: [WindowView] },
+    put: NamedByPath<Window>, NoOptions,
+    delete: NoOptions,
+}
+
+list! {
+    /// The sites, each with all that stands there.
+    WholeSiteList as "WholeSites" { sites: [SiteView] }
+}
+
+list! {
+    /// What the loss of each site would do.
+    ForecastList as "SiteForecasts" { forecasts: [Forecast] }
+}
+
+list! {
+    /// The last 100 plans, newest first.
+    SitePlanList as "SitePlans" { plans: [Plan] }
+}
+
+/// The query of a check.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct CheckOptions {
+    /// With `?providers=false`, the credentials of providers are not tried now: the outcome of their last calls counts.
+    pub providers: Option<bool>,
+}
+
+/// The query of an action on a plan.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ExpectedStep {
+    /// Refuses the action unless the plan stands at the step with this index, counted from 0.
+    pub step: Option<usize>,
+}
+
+/// Lists the sites.
+pub fn list() -> Call<WholeSiteList> {
+    Call::new(Method::GET, SITES)
+}
+
+/// Reads one site.
+pub fn get(site: &str) -> Call<SiteView> {
+    Call::new(Method::GET, path(site))
+}
+
+/// Forecasts the loss of one site.
+pub fn check(site: &str, asks_providers: bool) -> Call<Forecast> {
+    Call::new(
+        Method::GET,
+        format!("{}/check?providers={asks_providers}", path(site)),
+    )
+}
+
+/// Forecasts the loss of each site.
+pub fn check_all(asks_providers: bool) -> Call<ForecastList> {
+    Call::new(Method::GET, format!("{CHECK}?providers={asks_providers}"))
+}
+
+/// Stores the plan of an evacuation or a return. The answer has status 201, and does not wait for any step.
+pub fn create_plan(site: &str, direction: Direction, request: &PlanRequest) -> Call<PlanView> {
+    Call::new(Method::POST, format!("{}/{direction}", path(site))).with(request)
+}
+
+/// Lists the plans.
+pub fn plans() -> Call<SitePlanList> {
+    Call::new(Method::GET, PLANS)
+}
+
+/// Reads one plan, with its forecast.
+pub fn plan(id: u64) -> Call<PlanView> {
+    Call::new(Method::GET, format!("{PLANS}/{id}"))
+}
+
+/// Acts on a plan. The answer to a rollback is the plan that undoes it.
+pub fn act(id: u64, action: PlanAction, step: Option<usize>) -> Call<PlanView> {
+    let path = format!("{PLANS}/{id}/{action}");
+    Call::new(Method::POST, with_query(&path, &ExpectedStep { step }))
+}
+
+fn path(site: &str) -> String {
+    format!("{SITES}/{}", segment(site))
+}
