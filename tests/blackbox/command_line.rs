@@ -16,6 +16,7 @@ pub(crate) mod ran;
 mod replica_sets;
 mod saved_files;
 mod settings;
+mod sites;
 mod tokens_in_clear;
 mod zone_files;
 

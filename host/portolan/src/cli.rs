@@ -41,6 +41,7 @@ configuration is wrong; 3 not found; 4 conflict with the current state; 5 the se
 /// The commands that ask no server, with all that are below them.
 const LOCAL: &[&str] = &[
     "serve",
+    "demo",
     "init",
     "recover",
     "restore",
@@ -92,6 +93,8 @@ pub enum Command {
     /// Run the daemon
     #[command(after_help = AFTER_HELP)]
     Serve(Options),
+    /// Run two sites with clients on this machine, to kill or evacuate one; Ctrl-C removes everything
+    Demo(portolan_demo::DemoArgs),
     /// Found a group without starting it, and print the first administrator's token
     Init(Init),
     /// Help a group without a majority: start a new one from one member's data, or find members that have moved
@@ -110,6 +113,9 @@ pub enum Command {
     /// Name groups with their addresses, authority and token, and choose among them
     #[command(subcommand)]
     Context(ContextCommand),
+    /// See what the loss of a site would do; move its traffic and its data away, and back
+    #[command(subcommand)]
+    Site(portolan_site_commands::SiteCommand),
     #[command(flatten)]
     #[allow(missing_docs)]
     Client(ClientCommand),

@@ -3,6 +3,7 @@
 mod descriptors;
 mod error;
 mod sentinel;
+mod sites;
 mod transfer_keys;
 
 use std::io::{Write as _, stderr};
@@ -28,6 +29,7 @@ use portolan_nameserver::{LocalProviders, Nameserver, ZoneSigning};
 use portolan_plugins::PluginTrust;
 use portolan_sandbox::{Plugins, Sandbox, SandboxOptions, Signers};
 use portolan_shards::{Controller, Shards};
+use portolan_sites::Sites;
 use portolan_steering::{OwnServer, PluginProviders, Ports, ServerFinder, Steering, Verifier};
 use portolan_troubles::{Domains, StatusMonitor, Webhooks};
 use prometheus::Registry;
@@ -144,6 +146,7 @@ impl Daemon {
         parts.spawn(Arc::clone(&state.steering).run(stop.clone()));
         parts.spawn(Controller::new(Arc::clone(&state.shards)).run(member.clone(), stop.clone()));
         parts.spawn(Arc::clone(&state.steering.line_data).run(downloader, stop.clone()));
+        parts.spawn(Arc::clone(&state.sites).run(stop.clone()));
         parts.spawn(Arc::clone(&state.keyring).run(stop.clone()));
         parts.spawn(Arc::clone(&state.backups).run(stop.clone()));
         parts.spawn(Arc::clone(&state.plugins).run(stop.clone()));
@@ -292,6 +295,8 @@ async fn start(
     };
     let steering = Steering::new(member.clone(), ports, config.steering, &registry)?;
     steering.policies.use_plugins(plugins.clone());
+    let ports = sites::ports(&member, &steering, &shards, &config.notify)?;
+    let sites = Sites::new(member.clone(), ports, &registry)?;
     let sender = Sender::new(config.notify)?.with_plugins(plugins.clone());
     let webhooks = Webhooks::new(member.clone(), sender);
     trust.used_by(Arc::new(PluginUsers {
@@ -307,6 +312,7 @@ async fn start(
         lines: nameserver.as_ref().map(Nameserver::lines),
         steering: Arc::clone(&steering),
         shards: Arc::clone(&shards),
+        sites: Arc::clone(&sites),
     };
     let state = ApiState {
         adoption: portolan_adoption::Adoption::new(&steering),
@@ -320,6 +326,7 @@ async fn start(
         access,
         shards,
         steering,
+        sites,
         signing,
         plugins: trust,
         contract,

@@ -49,6 +49,7 @@ fn run(command: Command, connection: &Connection) -> anyhow::Result<()> {
                 .or(connection.json().then_some(LogFormat::Json));
             serve(&options)
         }
+        Command::Demo(arguments) => demo(arguments),
         Command::Init(init) => print(init.run(connection.json())?.as_bytes()),
         Command::Recover(recover) => recover.run(connection),
         Command::Restore(restore) => restore.run(connection),
@@ -62,6 +63,7 @@ fn run(command: Command, connection: &Connection) -> anyhow::Result<()> {
             show(&options.load()?.to_string(), connection)
         }
         Command::Context(command) => Ok(command.run(connection)?),
+        Command::Site(command) => Ok(command.run(connection)?),
         Command::Client(command) => Ok(command.run(connection)?),
         Command::State(command) => Ok(command.run(connection)?),
         Command::Completion { shell } => completion(shell, connection),
@@ -146,6 +148,14 @@ fn print(text: &[u8]) -> anyhow::Result<()> {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
         written => Ok(written?),
     }
+}
+
+fn demo(arguments: portolan_demo::DemoArgs) -> anyhow::Result<()> {
+    let runtime = runtimes::work().context("cannot start the runtime")?;
+    let outcome = runtime.block_on(portolan_demo::run(arguments));
+    // A read of the terminal must not hold up the end.
+    runtime.shutdown_timeout(Duration::from_secs(1));
+    outcome
 }
 
 fn serve(options: &Options) -> anyhow::Result<()> {

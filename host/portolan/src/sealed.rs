@@ -4,7 +4,7 @@ use portolan_keyring::SealedDocuments;
 
 /// A crate that seals secrets must be in this list: a rotation of the key loses all others.
 pub(crate) fn sealed_documents() -> Vec<SealedDocuments> {
-    let by_crate: [&[SealedDocuments]; 7] = [
+    let by_crate: [&[SealedDocuments]; 8] = [
         &portolan_keyring::SEALED,
         &portolan_shards::SEALED,
         &portolan_steering::SEALED,
@@ -12,6 +12,7 @@ pub(crate) fn sealed_documents() -> Vec<SealedDocuments> {
         &portolan_line_data::SEALED,
         &portolan_cocoa::SEALED,
         &portolan_dnssec::SEALED,
+        &portolan_sites::SEALED,
     ];
     by_crate.concat()
 }

@@ -148,7 +148,7 @@ async fn sites_and_services_are_made_shown_drained_and_deleted() {
     let plan = scene.portolan("dns plan").await.done();
     assert_eq!(plan, "example.com at ali: nothing to change\n");
     let status = scene.shows("status", "Zones: 1 in-sync").await;
-    assert!(status.starts_with("Nothing is in trouble.\n"), "{status}");
+    assert!(status.starts_with("Nothing is in trouble."), "{status}");
     assert!(has_row(&status, "Sites: 2 up"), "{status}");
 
     scene.says("dns drain sh", "site sh is drained").await;

@@ -2,7 +2,7 @@
 //!
 //! A script is made of paragraphs. One that begins with `## COMMAND` is the example of that command; the others prepare
 //! and check. Two comments are about the last line of a paragraph: `# exit: CODE`, and `# until: CONDITION` for a command
-//! that runs until it is ended.
+//! that runs until it is ended. One with `# run by: FILE` is left to the test in that file.
 
 use std::fs;
 use std::thread;
@@ -27,7 +27,7 @@ eventually() {
 }
 start() {
   portolan serve "$@" &>serve.log &
-  eventually 'curl -s http://127.0.0.1:8420/readyz'
+  eventually 'curl -sf http://127.0.0.1:8420/readyz'
 }
 start_with_zone() {
   start --dns-listen 127.0.0.1:5353 "$@" && portolan dns provider set own --plugin local --zone example.com
@@ -50,6 +50,7 @@ HTTPServer(("127.0.0.1", 8000), Handler).serve_forever()' &>web.log &
 fn commands(paragraph: &str) -> String {
     let comment = |name: &str| paragraph.lines().find_map(|line| line.strip_prefix(name));
     let commands = match (comment("# exit: "), comment("# until: ")) {
+        _ if comment("# run by: ").is_some() => String::new(),
         (Some(code), _) => format!("code=0\n{paragraph} || code=$?\ntest $code = {code}"),
         (None, Some(condition)) => format!(
             "{paragraph} &>until.log &\ncondition() {{ {condition}; }}\neventually condition\nkill $!\nwait $! || true"

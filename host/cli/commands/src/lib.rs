@@ -21,7 +21,7 @@ mod kv;
 mod member;
 mod pem_files;
 mod plugin;
-mod resource;
+pub mod resource;
 mod run;
 mod search;
 mod settings;

@@ -16,7 +16,7 @@ use crate::terminal::for_display;
 use crate::{ClientError, Session, input};
 
 /// A document's fields.
-pub(crate) type Fields = Map<String, Value>;
+pub type Fields = Map<String, Value>;
 
 /// Fields whose members are changed one by one; every other field is replaced as a whole. A mix of an old and
 /// a new check, or of an old and a new target, would make no sense.
@@ -42,7 +42,7 @@ pub(crate) struct SetArguments {
 }
 
 /// Prints the table that `table` makes of all documents, for the terminal's width.
-pub(crate) async fn list<R: Resource>(
+pub async fn list<R: Resource>(
     session: &Session,
     table: fn(&R::List, Option<u16>) -> String,
 ) -> Result<(), ClientError> {
@@ -51,7 +51,7 @@ pub(crate) async fn list<R: Resource>(
 }
 
 /// Prints all fields of a document, also those that this release does not know.
-pub(crate) async fn show<R: Resource>(session: &Session, name: &str) -> Result<(), ClientError> {
+pub async fn show<R: Resource>(session: &Session, name: &str) -> Result<(), ClientError> {
     show_fields(session, session.api.call(R::get(name)).await?.json())
 }
 
@@ -120,7 +120,7 @@ pub(crate) async fn set<R: Resource>(
 }
 
 /// Deletes a document, and says so.
-pub(crate) async fn delete<R: Resource>(
+pub async fn delete<R: Resource>(
     session: &Session,
     name: &str,
     options: R::DeleteOptions,
@@ -130,7 +130,7 @@ pub(crate) async fn delete<R: Resource>(
 }
 
 /// Reads a document that may not exist. The precondition holds as long as nobody changes or creates it.
-pub(crate) async fn find<View>(
+pub async fn find<View>(
     session: &Session,
     get: Call<View>,
 ) -> Result<(Option<Fields>, Option<Precondition>), ClientError> {
@@ -152,7 +152,7 @@ pub(crate) fn unchanged<View>(reply: &Reply<View>) -> Option<Precondition> {
 }
 
 /// The fields whose flags were given.
-pub(crate) fn given<const N: usize>(flags: [(&str, Option<Value>); N]) -> Fields {
+pub fn given<const N: usize>(flags: [(&str, Option<Value>); N]) -> Fields {
     let field = |(name, value): (&str, Option<Value>)| Some((name.to_owned(), value?));
     flags.into_iter().filter_map(field).collect()
 }

@@ -25,7 +25,8 @@ A trouble is something that needs an operator's attention: a group without a lea
 not ready, not heard or too far apart for their Raft profile; workers of the leader that keep failing; backups \
 that fail; plugins that do not run or differ between members; sites and services that are down; zones that \
 fail or have refused changes; clusters with nodes that are down, need a resync or have a newer topology, or with migrations that \
-were given up. What an operator asked for (a drained or forced site), work in progress (a zone with pending \
+were given up; plans of sites that have failed or wait for an approval, and failed runs of windows. What an \
+operator asked for (a drained, forced or evacuated site), sites that cannot be lost safely, work in progress (a zone with pending \
 changes) and versions of plugins that wait to be accepted are shown, but do not count. `--json` has the kind \
 of each trouble, as the metric portolan_trouble has.";
 

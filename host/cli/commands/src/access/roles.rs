@@ -24,7 +24,7 @@ pub enum RoleCommand {
         /// The role
         name: String,
         /// Something that it allows; may be given several times. The scopes are status, keys, members, dns,
-        /// shards, plugins, metrics, access, audit and backup; the verbs are read and write. A key, a zone or a
+        /// shards, sites, plugins, metrics, access, audit and backup; the verbs are read and write. A key, a zone or a
         /// cluster (NAMESPACE/NAME) limits it to that one, and a * at its end to all that begin like it
         #[arg(
             long,

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::check::CheckFlags;
 use super::service_choice::{ChoiceFlags, milliseconds};
+use super::site_changes::NONE;
 use crate::resource::{Fields, given};
 
 /// The fields of a service. Those that are not given stay the same.
@@ -44,6 +45,9 @@ pub struct ServiceChanges {
         requires = "follow"
     )]
     role: Option<Role>,
+    /// Serve it at the site that has the masters of this cluster
+    #[arg(long, value_name = "NS/NAME|none", value_parser = whole_cluster, conflicts_with = "follow")]
+    follow_data: Option<Value>,
     /// The lines that it has records on [default: `default` and all that its sites serve]
     #[arg(long, value_name = "LINE,...|all", value_parser = lines)]
     lines: Option<Value>,
@@ -139,6 +143,7 @@ impl ServiceChanges {
             ("types", (!types.is_empty()).then(|| types.into())),
             ("ttl", self.ttl.map(Value::from)),
             ("target", target),
+            ("follow", self.follow_data),
             ("lines", self.lines),
             ("spread", self.switches.spread.map(Value::from)),
             ("adopt", self.switches.adopt.map(Value::from)),
@@ -186,6 +191,15 @@ fn survivor(text: &str) -> Result<Value, String> {
         return Ok(Value::Null);
     }
     Ok(json!({ "interval_ms": milliseconds(text)? }))
+}
+
+/// `NAMESPACE/CLUSTER`, or `none`.
+fn whole_cluster(text: &str) -> Result<Value, String> {
+    match text {
+        NONE => Ok(Value::Null),
+        _ if text.matches('/').count() == 1 => cluster(text),
+        _ => Err(format!("write NAMESPACE/CLUSTER or none, not {text:?}")),
+    }
 }
 
 /// `NAMESPACE/CLUSTER`, with a shard or without.

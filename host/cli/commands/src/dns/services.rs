@@ -179,10 +179,14 @@ fn types(service: &Service) -> Vec<&'static str> {
 
 /// `sh, then bj, hk` with a primary, and otherwise the target.
 fn followed_text(service: &Service) -> String {
-    match (&service.primary, service.spares.as_slice()) {
+    let sites = match (&service.primary, service.spares.as_slice()) {
         (Some(primary), []) => primary.to_string(),
         (Some(primary), spares) => format!("{primary}, then {}", joined(spares)),
         (None, _) => target_text(&service.target),
+    };
+    match &service.follow {
+        Some(it) => format!("the data of {}/{}, then {sites}", it.namespace, it.cluster),
+        None => sites,
     }
 }
 
@@ -219,11 +223,16 @@ fn service_text(view: &ServiceView, sent: &Value, width: Option<u16>) -> String 
     let domain = view.domain.as_ref().map_or("?", |it| it.as_str());
     let provider = view.provider.as_ref().map_or("nobody", |it| it.as_str());
     let title = format!(
-        "{name}: {domain} {} in {zone} at {provider}, TTL {}s, follows {}{}{}",
+        "{name}: {domain} {} in {zone} at {provider}, TTL {}s, follows {}{}{}{}",
         types(&view.service).join("+"),
         view.service.ttl.seconds(),
         followed_text(&view.service),
         or_empty(view.trouble.as_ref().map(|why| format!("\ntrouble: {why}"))),
+        or_empty(
+            view.away_from_data
+                .as_ref()
+                .map(|why| format!("\naway from its data: {why}"))
+        ),
         status_text(view),
     );
     let details = DETAILS.into_iter().filter(|field| !sent[field].is_null());

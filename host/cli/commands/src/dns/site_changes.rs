@@ -21,6 +21,9 @@ pub struct SiteChanges {
     /// The id of the group's member at the site
     #[arg(long, value_name = "ID|none", value_parser = number)]
     member: Option<Value>,
+    /// Another member at the site, for forecasts and evacuations; the flags replace the whole list
+    #[arg(long = "other-member", value_name = "ID|none", value_delimiter = ',', value_parser = number)]
+    other_members: Vec<Value>,
     /// A line that it serves, with its priority (the lowest first); the flags replace the whole list, so give
     /// one for each line
     #[arg(long = "line", value_name = "LINE[:PRIORITY]|none", value_parser = line)]
@@ -74,7 +77,8 @@ impl SiteChanges {
             ("host", host),
             ("name", self.name.map(Value::from)),
             ("member", self.member),
-            ("lines", lines(self.lines)),
+            ("other_members", list(self.other_members)),
+            ("lines", list(self.lines)),
             ("fallback", self.fallback),
             ("check_address", self.check_address),
             ("min_healthy", self.min_healthy),
@@ -86,8 +90,8 @@ impl SiteChanges {
     }
 }
 
-/// `none` among the lines adds no line.
-fn lines(flags: Vec<Value>) -> Option<Value> {
+/// `none` among the flags adds no item.
+fn list(flags: Vec<Value>) -> Option<Value> {
     (!flags.is_empty()).then(|| flags.into_iter().filter(|it| !it.is_null()).collect())
 }
 

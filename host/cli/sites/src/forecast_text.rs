@@ -1,0 +1,265 @@
+//! Forecasts, for people.
+
+use std::cmp::Reverse;
+
+use portolan_session::table::{count, labelled_table, or_empty};
+use portolan_site_model::{Forecast, LineMove, MasterMove, QuorumForecast, Risk, SiteChange};
+
+use crate::layout::{Layout, joined, paragraphs, span};
+
+/// What the loss of one site would do.
+pub(crate) fn loss(forecast: &Forecast, layout: Layout) -> String {
+    let outcome = match forecast.risks.is_empty() {
+        true => "everything would recover",
+        false => "NOT everything would recover",
+    };
+    paragraphs([
+        format!("If {} died now, {outcome}.", forecast.scenario.site),
+        effects(forecast, layout),
+    ])
+}
+
+/// A row for the loss of each site, and then the risks.
+pub(crate) fn losses(forecasts: &[Forecast], layout: Layout) -> String {
+    let rows = forecasts.iter().map(|it| {
+        let QuorumForecast {
+            is_kept,
+            voters,
+            left,
+            ..
+        } = &it.quorum;
+        let quorum = if *is_kept { "kept" } else { "LOST" };
+        [
+            ("SITE", it.scenario.site.clone()),
+            ("CAN BE LOST", verdict(it.risks.len())),
+            ("LINES MOVE", it.lines.len().to_string()),
+            ("OLD ANSWER", or_empty(old_answer_ms(it).map(span))),
+            ("FAILOVERS", it.masters.len().to_string()),
+            ("QUORUM", format!("{quorum}, {} of {voters}", left.len())),
+        ]
+    });
+    let at_risk = forecasts.iter().map(|it| {
+        let heading = format!("Would not recover without {}:", it.scenario.site);
+        risks(&heading, &it.risks, layout)
+    });
+    paragraphs(
+        [labelled_table(rows, layout.width)]
+            .into_iter()
+            .chain(at_risk),
+    )
+}
+
+/// Whether a site with so many risks can be lost.
+pub(crate) fn verdict(risks: usize) -> String {
+    match risks {
+        0 => "yes".to_owned(),
+        _ => format!("NO, {}", count(risks, "risk")),
+    }
+}
+
+/// What happens to lines, shards and the group, and the risks.
+pub(crate) fn effects(forecast: &Forecast, layout: Layout) -> String {
+    let (group, heading) = match forecast.scenario.change {
+        SiteChange::Loss => (quorum(&forecast.quorum), "Would not recover:"),
+        SiteChange::Evacuation if !forecast.quorum.is_kept => {
+            let warning = "Group: has no quorum without the site, so keep its members running";
+            (warning.to_owned(), "Risks:")
+        }
+        _ => (String::new(), "Risks:"),
+    };
+    paragraphs([
+        lines(forecast, layout),
+        shards(forecast, layout),
+        group,
+        risks(heading, &forecast.risks, layout),
+    ])
+}
+
+pub(crate) fn risks(heading: &str, risks: &[Risk], layout: Layout) -> String {
+    let rows = risks.iter().map(|it| {
+        [
+            ("RISK", it.kind.to_string()),
+            ("OF", it.subject.clone()),
+            ("WHY", it.message.clone()),
+        ]
+    });
+    layout.section(heading, rows)
+}
+
+fn old_answer_ms(forecast: &Forecast) -> Option<u64> {
+    forecast.lines.iter().map(LineMove::old_answer_ms).max()
+}
+
+/// The slowest come first, so that a shortened table has them.
+fn lines(forecast: &Forecast, layout: Layout) -> String {
+    let Some(longest_ms) = old_answer_ms(forecast) else {
+        return "Lines: none moves".to_owned();
+    };
+    let mut moves = Vec::from_iter(&forecast.lines);
+    moves.sort_by_key(|it| Reverse(it.old_answer_ms()));
+    let mut heading = format!(
+        "Lines: clients keep the old answer for up to {}",
+        span(longest_ms)
+    );
+    if moves.iter().any(|it| it.provider_ms.is_none()) {
+        heading.push_str(", plus a delay that is not measured yet (?)");
+    }
+    let types_differ = moves.iter().any(|it| it.types != moves[0].types);
+    let sites = |sites: &[String]| match sites {
+        [] => "none".to_owned(),
+        sites => sites.join("+"),
+    };
+    let rows = moves.iter().map(|it| {
+        let provider = it.provider_ms.map_or_else(|| "?".to_owned(), span);
+        let delay = format!("{provider} + {}", span(it.ttl_ms));
+        [
+            ("ZONE", it.zone.clone()),
+            ("LINE", it.line.clone()),
+            ("TYPES", or_empty(types_differ.then(|| joined(&it.types)))),
+            ("SERVICES", layout.names(&it.services, it.count)),
+            ("MOVES", format!("{} -> {}", sites(&it.from), sites(&it.to))),
+            match forecast.scenario.change {
+                SiteChange::Loss => (
+                    "DETECTION + PROVIDER + TTL",
+                    format!("{} + {delay}", span(it.detection_ms)),
+                ),
+                _ => ("PROVIDER + TTL", delay),
+            },
+        ]
+    });
+    layout.section(&heading, rows)
+}
+
+/// Those that lag most come first.
+fn shards(forecast: &Forecast, layout: Layout) -> String {
+    let mut moves = Vec::from_iter(&forecast.masters);
+    moves.sort_by_key(|it| Reverse(it.lag));
+    let Some(longest_ms) = moves.iter().map(|it| it.detection_ms).max() else {
+        return "Shards: no master moves".to_owned();
+    };
+    let (heading, lag_header) = match forecast.scenario.change {
+        SiteChange::Loss => {
+            let failovers = count(moves.len(), "failover");
+            (
+                format!("Shards: {failovers} within {}", span(longest_ms)),
+                "LAG (WOULD BE LOST)",
+            )
+        }
+        _ => {
+            let handovers = count(moves.len(), "handover");
+            (
+                format!("Shards: {handovers} without loss"),
+                "LAG (IS WAITED FOR)",
+            )
+        }
+    };
+    let rows = moves.iter().map(|it| {
+        let site = or_empty(it.to_site.as_ref().map(|site| format!(" at {site}")));
+        [
+            ("CLUSTER", it.cluster.clone()),
+            ("SHARD", it.shard.to_string()),
+            ("MASTER", format!("{} -> {}{site}", it.from, it.to)),
+            (lag_header, lag(it)),
+        ]
+    });
+    layout.section(&heading, rows)
+}
+
+fn lag(master: &MasterMove) -> String {
+    match master.lag {
+        1 => format!("1 {}", master.lag_unit.trim_end_matches('s')),
+        lag => format!("{lag} {}", master.lag_unit),
+    }
+}
+
+fn quorum(quorum: &QuorumForecast) -> String {
+    let verb = if quorum.is_kept { "keeps" } else { "LOSES" };
+    let (left, voters) = (quorum.left.len(), count(quorum.voters, "voter"));
+    let mut text = format!("Group: {verb} its quorum, with {left} of {voters} left");
+    if quorum.is_kept && quorum.election_ms > 0 {
+        text += &format!(
+            ", and elects a new leader within {}",
+            span(quorum.election_ms)
+        );
+    }
+    for (label, members) in [
+        ("members at the site", &quorum.lost),
+        (
+            "voters without a site, taken to be elsewhere",
+            &quorum.unplaced,
+        ),
+    ] {
+        if !members.is_empty() {
+            text += &format!("\n  {label}: {}", joined(members));
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn forecast() -> Forecast {
+        let forecast = json!({
+            "scenario": {"site": "sh", "change": "loss"}, "at_ms": 0,
+            "risks": [{"kind": "no-copy", "subject": "shop/carts", "message": "add a replica"}],
+            "lines": [{
+                "zone": "a.test", "line": "CT", "types": ["A"], "from": ["sh"], "to": ["bj"], "count": 900,
+                "services": ["a", "b", "c", "d"], "detection_ms": 6000, "provider_ms": 140, "ttl_ms": 60_000,
+            }],
+            "masters": [{
+                "cluster": "shop/cache", "shard": 0, "from": "a:1", "to": "b:1", "to_site": "bj", "lag": 1,
+                "lag_unit": "writes", "detection_ms": 3000,
+            }],
+            "quorum": {"is_kept": true, "voters": 3, "left": [2, 3], "lost": [1], "unplaced": [], "election_ms": 600},
+        });
+        serde_json::from_value(forecast).unwrap()
+    }
+
+    #[test]
+    fn a_loss_says_what_moves_how_long_it_takes_and_what_stays_down() {
+        let expected = "\
+If sh died now, NOT everything would recover.
+
+Lines: clients keep the old answer for up to 66.2s
+  ZONE    LINE  SERVICES              MOVES     DETECTION + PROVIDER + TTL
+  a.test  CT    a, b, c and 897 more  sh -> bj  6s + 140ms + 60s
+
+Shards: 1 failover within 3s
+  CLUSTER     SHARD  MASTER            LAG (WOULD BE LOST)
+  shop/cache  0      a:1 -> b:1 at bj  1 write
+
+Group: keeps its quorum, with 2 of 3 voters left, and elects a new leader within 600ms
+  members at the site: 1
+
+Would not recover:
+  RISK     OF          WHY
+  no-copy  shop/carts  add a replica";
+        assert_eq!(loss(&forecast(), Layout::default()), expected);
+    }
+
+    #[test]
+    fn a_large_forecast_keeps_its_worst_rows_and_admits_what_is_not_measured() {
+        let mut large = forecast();
+        large.masters = vec![large.masters[0].clone(); 1_000];
+        large.masters[700].lag = 77;
+        large.lines[0].provider_ms = None;
+        let text = loss(&large, Layout::default());
+        for part in [
+            "77 writes",
+            "and 992 more",
+            "66s, plus a delay",
+            "6s + ? + 60s",
+        ] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+        let all = Layout {
+            shows_all: true,
+            width: None,
+        };
+        assert_eq!(loss(&large, all).matches("shop/cache").count(), 1_000);
+    }
+}

@@ -1,0 +1,30 @@
+//! Joins DNS steering and the clusters, so that whole sites can move.
+
+use std::sync::Arc;
+
+use portolan_alerts::SendOptions;
+use portolan_consensus::Member;
+use portolan_shards::Shards;
+use portolan_site_data::SiteData;
+use portolan_site_traffic::SiteTraffic;
+use portolan_sites::{HookCaller, Ports};
+use portolan_steering::Steering;
+
+use super::DaemonError;
+
+/// Hooks reach the networks that webhooks reach, and trust the same certificates.
+pub(super) fn ports(
+    member: &Member,
+    steering: &Arc<Steering>,
+    shards: &Arc<Shards>,
+    notify: &SendOptions,
+) -> Result<Ports, DaemonError> {
+    Ok(Ports {
+        traffic: Arc::new(SiteTraffic::new(Arc::clone(steering))),
+        data: Arc::new(SiteData::new(member.clone(), Arc::clone(shards))),
+        caller: HookCaller::new(
+            notify.extra_ca_file.as_deref(),
+            notify.private_networks.clone(),
+        )?,
+    })
+}
