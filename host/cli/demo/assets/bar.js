@@ -5,7 +5,7 @@ const CHINESE = {
   Demo: "演示",
   Kill: "终止",
   Start: "启动",
-  "Evacuate or return…": "撤离或回迁…",
+  "Evacuate…": "撤离…",
   running: "运行中",
   killed: "已终止",
   failing: "失败",
@@ -32,7 +32,7 @@ const cell = (title, content) => element("div", {}, element("small", {}, title),
 function addSite(bar, { name }, index) {
   const condition = element("span", {});
   const button = element("button", { type: "button" });
-  const link = element("a", { className: "button", href: `/ui/sites/site?name=${name}` }, t("Evacuate or return…"));
+  const link = element("a", { className: "button", href: `/ui/sites/site?name=${name}` }, t("Evacuate…"));
   button.addEventListener("click", ({ detail }) => {
     // The second half of a double click would undo the first.
     if (detail < 2) fetch(`/demo/${button.value}/${name}`, { method: "POST" });

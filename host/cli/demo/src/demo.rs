@@ -105,11 +105,7 @@ impl<'a> Demo<'a> {
         let result = match change.goal {
             Goal::PlanDone(id) => self.wait_for_plan(id).await?,
             Goal::Replaced(site) => {
-                ensure!(
-                    SITES.into_iter().any(|it| self.servers.is_running(it)),
-                    "both sites are dead, and the witness alone is no majority; type `start {site}`"
-                );
-                self.wait_until_served().await?;
+                self.wait_until_replaced(site).await?;
                 format!("Recovered without {site}")
             }
             Goal::Restarted(site) => {
@@ -204,6 +200,25 @@ impl<'a> Demo<'a> {
             Direction::Evacuate => format!("Evacuated {}", plan.scenario.site),
             Direction::Return => format!("Returned to {}", plan.scenario.site),
         })
+    }
+
+    async fn wait_until_replaced(&self, site: Location) -> anyhow::Result<()> {
+        let Some(other) = SITES.into_iter().find(|it| self.servers.is_running(*it)) else {
+            bail!("both sites are dead, and the witness alone is no majority; type `start {site}`");
+        };
+        let spare = wait_until(&format!("{site} counts as down"), async || {
+            ensure!(
+                !self.group.call(sites::get(site.name)).await?.is_healthy,
+                "it is up"
+            );
+            self.group.call(sites::get(other.name)).await
+        })
+        .await?;
+        ensure!(
+            spare.nodes.iter().all(|it| !it.is_drained),
+            "{other} is out of service, so its database does not take over; type `start {site}`"
+        );
+        self.wait_until_served().await
     }
 
     /// Waits for a new answer to each client. The writer has then compared its writes with the present master.

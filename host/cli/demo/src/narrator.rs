@@ -44,6 +44,14 @@ impl Narrator {
     }
 
     async fn read(&mut self, group: &Group) -> anyhow::Result<()> {
+        let leader = group.call(group::members()).await?.leader;
+        if leader != self.leader
+            && let Some(location) = LOCATIONS.iter().find(|it| Some(it.member) == leader)
+        {
+            self.leader = leader;
+            let text = format!("member {} ({location}) leads", location.member);
+            self.unshown.push(Entry::now("group", Tone::Plain, text));
+        }
         for event in group.call(dns::events()).await?.events {
             self.add(("dns", None), event.number, event.at_ms, event.text);
         }
@@ -61,14 +69,6 @@ impl Narrator {
             for (number, (at_ms, text)) in (0..).zip(milestones(&plan)) {
                 self.add(("plan", Some(plan.id)), number, at_ms, text);
             }
-        }
-        let leader = group.call(group::members()).await?.leader;
-        if leader != self.leader
-            && let Some(location) = LOCATIONS.iter().find(|it| Some(it.member) == leader)
-        {
-            self.leader = leader;
-            let text = format!("member {} ({location}) leads", location.member);
-            self.unshown.push(Entry::now("group", Tone::Plain, text));
         }
         Ok(())
     }
