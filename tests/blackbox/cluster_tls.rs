@@ -80,6 +80,17 @@ async fn a_replica_set_of_kvrocks_is_imported_and_hands_over() {
     scene.write(20).await;
     scene.all_follow(1).await;
     scene.has_lost_nothing().await;
+
+    // Kvrocks leaves these connections open, and answers nothing on them.
+    scene.nodes[0]
+        .call(&["CLIENT", "KILL", "TYPE", "normal"])
+        .await;
+    scene.all_up().await;
+
+    scene.warns("tls-protocols", false).await;
+    let both = ["CONFIG", "SET", "tls-protocols", "TLSv1.2 TLSv1.3"];
+    assert_eq!(scene.nodes[1].call(&both).await.error(), None);
+    scene.warns("tls-protocols", true).await;
 }
 
 #[tokio::test]
@@ -97,6 +108,11 @@ async fn mistakes_are_named_and_certificates_are_replaced_without_a_restart() {
     scene.write(20).await;
     scene.all_follow(0).await;
     scene.trouble("cluster-certificate").await;
+
+    let garbled = scene
+        .answers(400, "PUT", "/tls", json!({"ca": "no PEM"}))
+        .await;
+    assert_refused(&garbled, "\"ca");
 
     let renewed = new.settings();
     let too_early = scene

@@ -56,6 +56,10 @@ async fn roll_under_load(options: RedisOptions, shards: usize, per_shard: usize)
     load.goes_on_for(20).await;
     let losses = load.stop().await.verify_with(client).await;
     assert!(losses.is_empty(), "{losses:?}");
+    if !options.cluster {
+        let conflicts = stage.count_events("conflict").await;
+        assert_eq!(conflicts, 0, "{:#?}", stage.events().await);
+    }
     order
 }
 
@@ -63,6 +67,13 @@ async fn roll_under_load(options: RedisOptions, shards: usize, per_shard: usize)
 async fn a_replica_set_is_rolled_without_losing_a_write() {
     let options = RedisOptions::standalone(Flavour::Redis7).with_config_file();
     assert_eq!(roll_under_load(options, 1, 3).await, [1, 2, 0]);
+}
+
+#[tokio::test]
+async fn a_replica_set_of_kvrocks_is_rolled_without_losing_a_write() {
+    needs_kvrocks!();
+    let options = RedisOptions::standalone(Flavour::Kvrocks).with_config_file();
+    assert_eq!(roll_under_load(options, 1, 2).await, [1, 0]);
 }
 
 #[tokio::test]

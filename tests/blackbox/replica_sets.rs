@@ -1,5 +1,6 @@
 //! A master with replicas, outside cluster mode. Clients find the master through Sentinel's protocol.
 
+mod admission;
 mod failures;
 mod operations;
 mod partition;
