@@ -18,7 +18,7 @@ use crate::tls::{secure, trust};
 
 /// How long to wait for a complete answer. The daemon bounds its own answers well below this: a test that
 /// runs into this limit has found a request that hangs.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 

@@ -2,6 +2,7 @@
 
 use std::env;
 use std::fs::{self, File};
+use std::io::Read as _;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output};
@@ -456,6 +457,20 @@ impl Daemon {
     pub fn log(&self) -> String {
         let bytes = fs::read(self.home.join("log")).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
+    }
+
+    /// Waits until its log has this text, and returns within a few milliseconds of that. The caller limits the wait.
+    pub async fn logs(&self, text: &str) {
+        let mut log = File::open(self.home.join("log")).expect("open the log");
+        let mut end = vec![];
+        loop {
+            log.read_to_end(&mut end).expect("read the log");
+            if String::from_utf8_lossy(&end).contains(text) {
+                return;
+            }
+            end.drain(..end.len().saturating_sub(text.len()));
+            tokio::time::sleep(Duration::from_millis(3)).await;
+        }
     }
 
     /// The inside of `Ok` of the KV contract's metrics.

@@ -4,7 +4,6 @@
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
-use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,7 +15,7 @@ use crate::client::Client;
 use crate::daemon::Daemon;
 use crate::network::Network;
 use crate::powerdns::{dig, dig_from};
-use crate::process::Process;
+use crate::resolver::Resolver;
 use crate::wait::eventually;
 
 const NAME: &str = "www.shop.test";
@@ -75,7 +74,7 @@ impl Origin {
 pub struct Isps {
     /// The voter, and then the observers in the order of [`Isp::ALL`].
     pub members: Vec<Daemon>,
-    _resolvers: Vec<Process>,
+    _resolvers: Vec<Resolver>,
     servers: Vec<(Origin, JoinSet<()>)>,
     // After the processes: they end before their files and their network go.
     _home: TempDir,
@@ -100,7 +99,8 @@ impl Isps {
             members.push(observer.argument("--line").argument(isp.line()));
         }
         members.iter_mut().for_each(Daemon::start);
-        let resolver = |isp| resolver(&network, isp, dns, &home);
+        let resolver =
+            |isp: Isp| Resolver::start(&network, isp as u8, dns, &["shop.test", "cdn.test"]);
         let mut isps = Self {
             members,
             _resolvers: Isp::ALL.map(resolver).into(),
@@ -261,26 +261,4 @@ fn serve(network: &Network, origin: Origin) -> JoinSet<()> {
     let mut server = JoinSet::new();
     server.spawn(async move { while listener.accept().await.is_ok() {} });
     server
-}
-
-/// An ISP's Unbound. It sends no client subnet, so the name server knows the line by the resolver's address.
-fn resolver(network: &Network, isp: Isp, dns: SocketAddr, home: &TempDir) -> Process {
-    let (address, server) = (network.address(isp as u8), dns.ip());
-    let configuration = format!(
-        "server:\n interface: {address}\n access-control: 10.0.0.0/8 allow\n do-ip6: no\n\
-         \x20username: \"\"\n chroot: \"\"\n pidfile: \"\"\n use-syslog: no\n\
-         \x20module-config: iterator\n local-zone: test. nodefault\n\
-         stub-zone:\n name: shop.test\n stub-addr: {server}\n\
-         stub-zone:\n name: cdn.test\n stub-addr: {server}\n"
-    );
-    let file = home.path().join(format!("unbound-{}.conf", isp.line()));
-    fs::write(&file, configuration).expect("write Unbound's configuration");
-    let mut unbound = Command::new("unbound");
-    unbound.args(["-d", "-c"]).arg(&file);
-    let unbound = network.on(isp as u8, &unbound);
-    Process::start(
-        &format!("the resolver of {isp:?}"),
-        unbound,
-        &file.with_extension("log"),
-    )
 }

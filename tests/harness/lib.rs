@@ -19,6 +19,7 @@ mod cocoa;
 mod daemon;
 mod directory;
 mod disk;
+mod distance;
 mod etcd;
 mod forward_proxy;
 mod fronted_powerdns;
@@ -38,12 +39,14 @@ mod powerdns_updates;
 mod process;
 mod proxy;
 mod redis;
+mod resolver;
 mod resp;
 mod router;
 mod secondary;
 mod shaper;
 mod switchboard;
 mod tls;
+mod two_sites;
 mod validator;
 mod wait;
 mod wire;
@@ -57,6 +60,7 @@ pub use directory::{
     bytes_on_disk, checkpoint_file, files, files_containing, flip_bit, log_files, truncate,
 };
 pub use disk::Disk;
+pub use distance::Distance;
 pub use etcd::Etcd;
 pub use forward_proxy::ForwardProxy;
 pub use fronted_powerdns::FrontedPowerDns;
@@ -79,11 +83,13 @@ pub use redis::{
     NodeAuthority, RedisOptions, RedisSentinel, RedisServer, SetError, lacks_kvrocks,
     lacks_valkey_with_tls, master_named_by, redis_cluster_by_hand,
 };
+pub use resolver::{Resolver, resolve};
 pub use resp::{Resp, RespClient};
 pub use router::{Line, Router};
 pub use secondary::Secondary;
 pub use shaper::Shaper;
 pub use switchboard::Switchboard;
+pub use two_sites::{Database, Site, TwoSites, Writers};
 pub use validator::Validators;
 pub use wait::{PATIENCE, eventually, eventually_within};
 pub use wire::{Connection, Endpoint};

@@ -28,15 +28,7 @@ impl ManagedCluster {
     pub async fn create(setup: Setup, nodes: &[RedisServer], per_shard: usize) -> Self {
         let cluster = Self::empty(setup).await;
         cluster.create_from(&Self::request(nodes, per_shard)).await;
-        if nodes[0].flavour() == Flavour::Kvrocks || !nodes[0].options().cluster {
-            for shard in nodes.chunks(per_shard) {
-                for replica in &shard[1..] {
-                    replica.caught_up_with(&shard[0]).await;
-                }
-            }
-        } else {
-            have_met(nodes, nodes.len() / per_shard).await;
-        }
+        are_linked(nodes, per_shard).await;
         cluster
     }
 
@@ -212,6 +204,19 @@ impl ManagedCluster {
             }
             moved = job["slots_done"].as_u64();
         }
+    }
+}
+
+/// Waits until the servers of a new cluster know one another.
+pub(crate) async fn are_linked(nodes: &[RedisServer], per_shard: usize) {
+    if nodes[0].flavour() == Flavour::Kvrocks || !nodes[0].options().cluster {
+        for shard in nodes.chunks(per_shard) {
+            for replica in &shard[1..] {
+                replica.caught_up_with(&shard[0]).await;
+            }
+        }
+    } else {
+        have_met(nodes, nodes.len() / per_shard).await;
     }
 }
 

@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::panic::resume_unwind;
 use std::process::{Command, Output};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -57,7 +58,15 @@ impl Network {
             hosts,
         };
         ip(&["link", "add", &network.name, "type", "bridge"]);
-        ip(&["link", "set", &network.name, "up"]);
+        // A bridge without an address of its own takes that of a port, and changes it when ports come and go.
+        ip(&[
+            "link",
+            "set",
+            &network.name,
+            "address",
+            "02:00:00:00:00:fe",
+            "up",
+        ]);
         for host in 0..hosts {
             network.add_host(host);
         }
@@ -223,6 +232,52 @@ impl Drop for Network {
             let _ = run(&["link", "del", &self.link(host)]);
         }
         let _ = run(&["link", "del", &self.name]);
+    }
+}
+
+/// A gap in a host's cable, between two tap devices. Dropping it closes the gap.
+#[derive(Debug)]
+pub(crate) struct Detour {
+    /// The device on the host's side.
+    pub(crate) near: String,
+    /// The device on the side of all others.
+    pub(crate) far: String,
+    bridge: String,
+    cable: String,
+    network: Arc<Network>,
+}
+
+impl Detour {
+    pub(crate) fn new(network: &Arc<Network>, host: u8) -> Self {
+        let [near, far, bridge] = ["n", "f", "b"].map(|it| format!("{}{it}{host}", network.name));
+        let detour = Self {
+            near,
+            far,
+            bridge,
+            cable: network.link(host),
+            network: Arc::clone(network),
+        };
+        ip(&["link", "add", &detour.bridge, "up", "type", "bridge"]);
+        for (tap, bridge) in [(&detour.near, &detour.bridge), (&detour.far, &network.name)] {
+            ip(&["tuntap", "add", tap, "mode", "tap"]);
+            ip(&["link", "set", tap, "master", bridge, "up"]);
+        }
+        ip(&["link", "set", &detour.cable, "master", &detour.bridge]);
+        detour
+    }
+
+    /// Whether a process has opened a tap device.
+    pub(crate) fn is_open(tap: &str) -> bool {
+        String::from_utf8_lossy(&run(&["link", "show", tap]).stdout).contains("LOWER_UP")
+    }
+}
+
+impl Drop for Detour {
+    fn drop(&mut self) {
+        let _ = run(&["link", "set", &self.cable, "master", &self.network.name]);
+        for device in [&self.near, &self.far, &self.bridge] {
+            let _ = run(&["link", "del", device]);
+        }
     }
 }
 

@@ -113,6 +113,16 @@ impl PowerDns {
         self.answering().await;
     }
 
+    /// Restarts it with another key for its API.
+    pub async fn change_key(&mut self, key: &str) {
+        let file = self.home.path().join("pdns.conf");
+        let configuration = fs::read_to_string(&file).expect("read pdns.conf");
+        fs::write(file, configuration.replace(self.key(), key)).expect("write pdns.conf");
+        key.clone_into(&mut self.options.key);
+        self.kill9();
+        self.start_again().await;
+    }
+
     async fn answering(&mut self) {
         let client = self.client();
         let process = &mut self.process;

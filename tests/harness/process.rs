@@ -34,7 +34,12 @@ pub struct Process {
 
 impl Process {
     /// Starts `command`, appending both its output streams to the file `log`.
-    pub fn start(name: &str, mut command: Command, log: &Path) -> Self {
+    pub fn start(name: &str, command: Command, log: &Path) -> Self {
+        Self::reading(Stdio::null(), name, command, log)
+    }
+
+    /// The same with this input. A pipe stays open and empty.
+    pub(crate) fn reading(input: Stdio, name: &str, mut command: Command, log: &Path) -> Self {
         let out = OpenOptions::new()
             .create(true)
             .append(true)
@@ -43,7 +48,7 @@ impl Process {
         let err = out.try_clone().expect("duplicate the log's handle");
         let program = command.get_program().to_string_lossy().into_owned();
         let child = command
-            .stdin(Stdio::null())
+            .stdin(input)
             .stdout(out)
             .stderr(err)
             .spawn()

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use tokio::time::{sleep, timeout};
@@ -205,6 +206,16 @@ impl ClusterClient {
         self.refresh().await;
         let ranges = self.ranges.iter();
         ranges.map(|(_, _, master)| master.clone()).collect()
+    }
+
+    /// The ranges of slots that have a master, in order. A replica set has one.
+    pub(crate) async fn slots(&mut self) -> Vec<RangeInclusive<u16>> {
+        self.refresh().await;
+        self.ranges.sort();
+        self.ranges
+            .iter()
+            .map(|(first, last, _)| *first..=*last)
+            .collect()
     }
 
     async fn set_batch(

@@ -1,5 +1,6 @@
 //! Writers that keep a cluster busy and record what was acknowledged.
 
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -9,10 +10,13 @@ use tokio::time::sleep_until;
 
 use super::report::written;
 use super::{ClusterClient, KeyHistory, LoadReport, SetError};
+use crate::kvrocks::hash_slot;
 use crate::wait::eventually;
 
 /// How many keys, in slots all over the cluster, a writer writes in turn.
 const LANES: usize = 16;
+
+const ALL_SLOTS: RangeInclusive<u16> = 0..=16_383;
 
 /// Loads of one test write different keys.
 static LOADS: AtomicU64 = AtomicU64::new(0);
@@ -67,7 +71,7 @@ impl ClusterLoad {
         interval: Duration,
     ) -> Self {
         let client = ClusterClient::new(seeds, password);
-        Self::spawn(&client, writers, interval, Keys::Overwritten)
+        Self::spawn(&client, writers, interval, Keys::Overwritten, ALL_SLOTS)
     }
 
     /// The same, with a new key for each write. No later write covers a lost one, so each lost write is one
@@ -83,10 +87,25 @@ impl ClusterLoad {
 
     /// [`Self::start_distinct`] with writers that have the settings of `client`.
     pub fn start_like(client: &ClusterClient, writers: usize, interval: Duration) -> Self {
-        Self::spawn(client, writers, interval, Keys::Distinct)
+        Self::spawn(client, writers, interval, Keys::Distinct, ALL_SLOTS)
     }
 
-    fn spawn(client: &ClusterClient, writers: usize, interval: Duration, keys: Keys) -> Self {
+    /// The same with one writer, which keeps to these slots.
+    pub(crate) fn start_in(
+        slots: RangeInclusive<u16>,
+        client: &ClusterClient,
+        interval: Duration,
+    ) -> Self {
+        Self::spawn(client, 1, interval, Keys::Distinct, slots)
+    }
+
+    fn spawn(
+        client: &ClusterClient,
+        writers: usize,
+        interval: Duration,
+        keys: Keys,
+        slots: RangeInclusive<u16>,
+    ) -> Self {
         let load = LOADS.fetch_add(1, Ordering::Relaxed);
         let shared = Arc::new(Shared {
             stop: AtomicBool::new(false),
@@ -103,7 +122,7 @@ impl ClusterLoad {
                 interval,
                 keys,
             };
-            tasks.spawn(writer.run());
+            tasks.spawn(writer.run(slots.clone()));
         }
         Self {
             shared,
@@ -184,11 +203,14 @@ impl Lane {
 }
 
 impl Writer {
-    async fn run(mut self) -> LoadReport {
+    async fn run(mut self, slots: RangeInclusive<u16>) -> LoadReport {
         let mut report = LoadReport::default();
-        let mut lanes: Vec<Lane> = (0..LANES)
-            .map(|lane| Lane {
-                tag: format!("{}-{lane}", self.name),
+        let mut lanes: Vec<Lane> = (0..)
+            .map(|lane| format!("{}-{lane}", self.name))
+            .filter(|tag| slots.contains(&hash_slot(tag)))
+            .take(LANES)
+            .map(|tag| Lane {
+                tag,
                 generation: 0,
                 next: 1,
                 gap: Gap::new(),

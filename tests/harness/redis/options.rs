@@ -97,6 +97,15 @@ impl RedisOptions {
         }
     }
 
+    /// A standalone Valkey that wakes seldom and keeps no files, so that thousands can share two cores.
+    pub fn frugal() -> Self {
+        Self::standalone(Flavour::Valkey9)
+            .with("hz", "1")
+            .with("maxclients", "100")
+            .with("appendonly", "no")
+            .with("repl-diskless-load", "swapdb")
+    }
+
     /// Has a configuration file that keeps what `CONFIG REWRITE` writes.
     #[must_use]
     pub fn with_config_file(mut self) -> Self {
@@ -201,7 +210,7 @@ impl RedisOptions {
             // The others know a node by the address that it comes from.
             set("bind-source-addr", &host);
             set("cluster-node-timeout", &self.node_timeout_ms.to_string());
-            if self.at.is_some() {
+            if self.host != Ipv4Addr::LOCALHOST {
                 set("protected-mode", "no");
             }
             REDIS_SETTINGS
