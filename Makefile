@@ -155,7 +155,7 @@ wit: packages
 ## is kept in the corpus, target/fuzz, and fails every later run. Needs a C++ compiler.
 fuzz:
 	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/fuzz/rustc.sh cargo build --workspace --bin fuzz --features portolan-fuzz/libfuzzer
-	@for target in $(or $(TARGETS),manifest component url dns dyndns json text zone import time state lines networks form search index proxy sentinel); do echo "$$target"; \
+	@for target in $(or $(TARGETS),manifest component url dns dyndns json text zone import time state lines networks form search index proxy sentinel site); do echo "$$target"; \
 	  target/debug/fuzz target/fuzz/$$target -artifact_prefix=target/fuzz/$$target/ -verbosity=0 -print_funcs=0 \
 	    -print_final_stats=1 -timeout=10 -max_total_time=$(or $(SECONDS),60) || exit; done
 ifeq ($(TARGETS),)
@@ -199,7 +199,7 @@ endif
 
 ## Compare with etcd and others in the same run: goals.md, growth.svg and etcd.json in target/bench. `BENCH=steer,idle`
 ## measures these parts alone: write, read, secure, probe, steer, move, vendor, large, query, plugin, watch, growth,
-## isp (needs root), verify, lines, sentinel, everyday or idle. `BENCH=pause` takes an hour, and runs only on request.
+## isp (needs root), verify, lines, sentinel, sites, everyday or idle. `BENCH=pause` takes an hour, and runs only on request.
 bench: packages guests
 	@tests/setup.sh bench
 	cargo build --release --workspace --bin portolan --bin bench

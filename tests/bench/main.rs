@@ -40,6 +40,7 @@ mod rounds;
 mod secure;
 mod sentinel;
 mod signed;
+mod sites;
 mod steal;
 mod steer;
 mod system;
@@ -96,7 +97,7 @@ struct Arguments {
         long, value_delimiter = ',',
         default_values = [
             "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query", "plugin", "watch",
-            "growth", "isp", "verify", "lines", "everyday", "idle", "sentinel",
+            "growth", "isp", "verify", "lines", "everyday", "idle", "sentinel", "sites",
         ],
     )]
     operations: Vec<Operation>,
@@ -252,6 +253,9 @@ async fn main() {
     }
     if arguments.operations.contains(&Operation::Sentinel) {
         others.extend(sentinel::measure(&directory, arguments.quick).await);
+    }
+    if arguments.operations.contains(&Operation::Sites) {
+        others.extend(sites::measure(&directory, arguments.quick).await);
     }
     if arguments.operations.contains(&Operation::Pause) {
         others.push(pauses::measure(&directory, &arguments).await);

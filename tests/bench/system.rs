@@ -62,6 +62,8 @@ pub(crate) enum Operation {
     Idle,
     /// Replica sets: failover beside Sentinel, a rolling restart, and many sets and subscribers.
     Sentinel,
+    /// The evacuation of a site, and the forecast for a large installation.
+    Sites,
     /// Members stand still for moments, for an hour. Only on request.
     Pause,
 }

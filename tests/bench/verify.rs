@@ -44,7 +44,9 @@ pub(crate) async fn measure(directory: &Path) -> Verdict {
     let (with, queries) = share(&daemon).await;
     assert!(queries > 0.0, "nothing was verified");
     let status = client.get("/api/v1/status").await.json();
-    assert_eq!(status["troubles"], json!([]));
+    // Its sites have no checks.
+    let mut troubles = status["troubles"].as_array().expect("a list").iter();
+    assert_eq!(troubles.find(|it| it["kind"] != "site-at-risk"), None);
     put(&client, PROVIDER, &provider(false)).await;
     let (without, _) = share(&daemon).await;
     println!(

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt as _, stream};
 use portolan_tests::{
-    Daemon, Flavour, ManagedCluster, PATIENCE, RedisOptions, RedisServer, Resp, RespClient, Setup,
+    Daemon, ManagedCluster, PATIENCE, RedisOptions, RedisServer, Resp, RespClient, Setup,
 };
 use tokio::time::{sleep, timeout};
 
@@ -65,12 +65,7 @@ pub(super) async fn measure(setup: Setup, is_quick: bool) -> [Verdict; 2] {
 }
 
 async fn replica_sets(portolan: &ManagedCluster, count: usize) -> Vec<Vec<RedisServer>> {
-    // Thousands of servers share the members' cores, so they wake seldom and keep no files.
-    let options = RedisOptions::standalone(Flavour::Valkey9)
-        .with("hz", "1")
-        .with("maxclients", "100")
-        .with("appendonly", "no")
-        .with("repl-diskless-load", "swapdb");
+    let options = RedisOptions::frugal();
     let start = async |number: usize| {
         let nodes = RedisServer::start_many(2, &options).await;
         create_replica_set(portolan, &format!("c{number}"), &nodes).await;
