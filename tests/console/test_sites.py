@@ -43,7 +43,9 @@ def hears(daemon):
 
     with HTTPServer(("127.0.0.1", 0), Receiver) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        daemon.call("PUT", "/api/v1/webhooks/ops", {"url": f"http://127.0.0.1:{server.server_port}", "allow_private": True})
+        daemon.call(
+            "PUT", "/api/v1/webhooks/ops", {"url": f"http://127.0.0.1:{server.server_port}", "allow_private": True}
+        )
         yield lambda message: eventually(message, lambda: message in heard)
         server.shutdown()
 
@@ -57,14 +59,18 @@ def kinds(daemon):
 
 
 def test_a_site_is_evacuated_switched_off_without_an_alarm_and_returned(daemon, hears, visit, keep, tmp_path):
-    invitation = daemon.call("POST", "/api/v1/members/invitations", {"learner": True, "valid_ms": 600_000})["invitation"]
+    invitation = daemon.call("POST", "/api/v1/members/invitations", {"learner": True, "valid_ms": 600_000})[
+        "invitation"
+    ]
     learner = keep(Daemon(tmp_path / "2", "--join", invitation, **PATIENT))
     here, there = keep(Standalone(tmp_path)), keep(Standalone(tmp_path))
     placement = {here.address: {"site": "sh"}, there.address: {"site": "bj"}}
     daemon.call("POST", "/api/v1/namespaces", {"namespace": "shop"})
     cluster = {"name": "cart", "mode": "replica-set", "nodes": list(placement), "placement": placement}
     daemon.call("POST", "/api/v1/namespaces/shop/clusters", cluster)
-    daemon.call("PUT", "/api/v1/site-hooks/dba", {"when": "before", "phase": "data", "on": "evacuate", "approval": QUESTION})
+    daemon.call(
+        "PUT", "/api/v1/site-hooks/dba", {"when": "before", "phase": "data", "on": "evacuate", "approval": QUESTION}
+    )
     page = visit(daemon, "/ui/dns/edit-site?name=sh")
     page.get_by_text("More settings").click()
     fill(page, {"Further members": 2})
@@ -96,7 +102,9 @@ def test_a_site_is_evacuated_switched_off_without_an_alarm_and_returned(daemon, 
     hears("resolved site-moving sh plan 1")
 
     learner.kill()
-    eventually("a long silence", lambda: daemon.call("GET", "/api/v1/status")["group"]["members"][1]["heard_ms"] > 10_000)
+    eventually(
+        "a long silence", lambda: daemon.call("GET", "/api/v1/status")["group"]["members"][1]["heard_ms"] > 10_000
+    )
     eventually("only the notice", lambda: kinds(daemon) == {"site-evacuated"})
     eventually("the metric", lambda: b'portolan_member_evacuated{member="2"} 1' in daemon.call("GET", "/metrics"))
 
@@ -125,7 +133,17 @@ def test_a_plan_is_rejected_skipped_paused_and_rolled_back(daemon, hears, visit)
     page = visit(daemon, "/ui/sites/hooks")
     for name, when in [("first", "before"), ("second", "after")]:
         follow(page, "Add a hook")
-        create(page, {"Name": name, "Plans": "evacuate", "Phase": "traffic", "Runs": when, "Kind": "approval", "Question": "<b>Go?"})
+        create(
+            page,
+            {
+                "Name": name,
+                "Plans": "evacuate",
+                "Phase": "traffic",
+                "Runs": when,
+                "Kind": "approval",
+                "Question": "<b>Go?",
+            },
+        )
     follow(page, "Sites")
     press(row(page, "sh"), "Plan an evacuation")
     confirm(page, "Apply")
@@ -150,7 +168,10 @@ def test_credentials_hooks_and_windows_are_created_edited_and_removed(daemon, vi
     create(page, {"Name": "db", "Server": "https://db.test", "Value": "Bearer hush"})
     follow(page, "Add a hook")
     create(page, {"Name": "promote", "URL": "https://db.test/promote", "Credential": "db", "Deadline": "1m 30s"})
-    assert daemon.call("GET", "/api/v1/site-hooks/promote")["call"] == {"url": "https://db.test/promote", "credential": "db"}
+    assert daemon.call("GET", "/api/v1/site-hooks/promote")["call"] == {
+        "url": "https://db.test/promote",
+        "credential": "db",
+    }
     inspect(page, "hooks")
     follow(row(page, "promote"), "Edit")
     fill(page, {"Kind": "approval", "Question": "Done?"})
@@ -163,7 +184,10 @@ def test_credentials_hooks_and_windows_are_created_edited_and_removed(daemon, vi
     confirm(row(page, "db"), "Remove")
 
     page.goto("/ui/sites/new-window")
-    fill(page, {"Name": "power", "Site": "sh", "Opens": "cron", "Cron": "0 2 29 2 *", "Time zone": "Mars", "Duration": "2h"})
+    fill(
+        page,
+        {"Name": "power", "Site": "sh", "Opens": "cron", "Cron": "0 2 29 2 *", "Time zone": "Mars", "Duration": "2h"},
+    )
     press(page, "Create")
     expect(page.locator("#invalid")).to_have_value("Mars")
     create(page, {"Time zone": "Asia/Shanghai"})

@@ -69,7 +69,7 @@ def test_every_kind_of_trouble_has_an_alert(prometheus):
     selectors = [found for rule in RULES for found in re.findall(r"portolan_trouble{.*?}", rule["expr"])]
     covered = {series["kind"] for selector in selectors for series in prometheus.series(selector)}
     exported = {series["kind"] for series in prometheus.series("portolan_trouble")}
-    # PortolanNodeDown and PortolanSiteAtRisk use metrics that name the cluster or the site. Maintenance raises no alert.
+    # PortolanNodeDown and PortolanSiteAtRisk use metrics that name the cluster or site. Maintenance raises no alert.
     assert exported - covered == {"node-down", "site-at-risk", "node-drained", "site-evacuated", "site-moving"}
 
 

@@ -42,7 +42,14 @@ impl Api {
 
     /// The visitor's name and role. It fails if the guard does not let the visitor in.
     pub(crate) async fn identify(&self, visitor: &Visitor) -> Result<Value, Failure> {
-        Ok(self.get(visitor, "/api/v1/access/me").await?.body)
+        let mut me = self.get(visitor, "/api/v1/access/me").await?.body;
+        // The API lists the rules of newer scopes apart, for the sake of older clients.
+        if let Some(Value::Array(added)) = me.get_mut("added_rules").map(Value::take)
+            && let Some(Value::Array(rules)) = me.get_mut("rules")
+        {
+            rules.extend(added);
+        }
+        Ok(me)
     }
 }
 
