@@ -235,17 +235,17 @@ impl<'a> StepRun<'a> {
     async fn verify(&mut self) -> Result<(), SitesError> {
         let (traffic, data) = (&self.sites.forecaster.traffic, &self.sites.forecaster.data);
         let (scenario, force) = (&self.plan.scenario, self.plan.force);
-        traffic
-            .verify(scenario, Services::Independent, force)
-            .await?;
+        let lines = traffic.verify(scenario, Services::Independent, force);
         if self
             .plan
             .steps
             .iter()
             .any(|it| it.kind == StepKind::MoveMasters)
         {
-            traffic.verify(scenario, Services::Following, force).await?;
-            data.verify(scenario, force).await?;
+            let followers = traffic.verify(scenario, Services::Following, force);
+            tokio::try_join!(lines, followers, data.verify(scenario, force))?;
+        } else {
+            lines.await?;
         }
         if let Some(forecast) = self.sites.store.forecast(self.plan.id).await? {
             let lines = traffic.differences(&forecast.lines).await?;
