@@ -19,12 +19,14 @@ use crate::{ApiError, Shared};
 /// `GET /api/v1/access/me`: who the client is, and what it may do.
 pub(crate) async fn me(client: Client) -> Json<Me> {
     let identity = &client.identity;
+    let role = RoleView::new(identity.role_name(), identity.role());
     Json(Me {
         name: identity.name().to_string(),
         kind: identity.kind(),
-        role: identity.role_name().to_owned(),
-        description: identity.role().description.clone(),
-        rules: identity.role().rules.clone(),
+        role: role.name,
+        description: role.description,
+        rules: role.rules,
+        added_rules: role.added_rules,
     })
 }
 

@@ -24,6 +24,9 @@ pub struct Me {
     pub description: String,
     /// What that role allows.
     pub rules: Vec<Rule>,
+    /// What a built-in role also allows, in scopes that clients of release 0.1.0 cannot read in `rules`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub added_rules: Vec<Rule>,
 }
 
 /// All tokens.

@@ -183,14 +183,14 @@ fn quorum(quorum: &QuorumForecast) -> String {
         );
     }
     for (label, members) in [
-        ("members at the site", &quorum.lost),
-        (
-            "voters without a site, taken to be elsewhere",
-            &quorum.unplaced,
-        ),
+        ("at the site", &quorum.lost),
+        ("without a site, so taken to be elsewhere", &quorum.unplaced),
     ] {
         if !members.is_empty() {
-            text += &format!("\n  {label}: {}", joined(members));
+            text += &format!(
+                "\n  {label}: {}",
+                joined(members.iter().map(|id| format!("member {id}")))
+            );
         }
     }
     text
@@ -233,7 +233,7 @@ Shards: 1 failover within 3s
   shop/cache  0      a:1 -> b:1 at bj  1 write
 
 Group: keeps its quorum, with 2 of 3 voters left, and elects a new leader within 600ms
-  members at the site: 1
+  at the site: member 1
 
 Would not recover:
   RISK     OF          WHY

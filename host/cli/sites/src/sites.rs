@@ -28,7 +28,7 @@ fn row(site: &SiteView) -> [(&'static str, String); 8] {
         ("LINES", joined(site.lines.iter().map(|it| &it.line))),
         ("MASTERS", masters.to_string()),
         ("REPLICAS", (site.nodes.len() - masters).to_string()),
-        ("MEMBERS", joined(&site.members)),
+        ("MEMBER IDS", joined(&site.members)),
         (
             "CAN BE LOST",
             or_empty(site.readiness.as_ref().map(|it| verdict(it.count))),

@@ -85,17 +85,25 @@ pub struct RoleView {
     pub description: String,
     /// What it allows.
     pub rules: Vec<Rule>,
+    /// What a built-in role also allows, in scopes that clients of release 0.1.0 cannot read in `rules`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub added_rules: Vec<Rule>,
     /// Whether every group has it. Such a role cannot be changed.
     pub built_in: bool,
 }
 
 impl RoleView {
-    fn new(name: &str, role: &Role) -> Self {
+    /// A role as clients see it. One of the operator's own keeps its `rules` together, because clients write them back.
+    pub fn new(name: &str, role: &Role) -> Self {
+        let built_in = built_in(name).is_some();
+        let is_added = |rule: &Rule| built_in && rule.scope == Scope::Sites;
+        let (added_rules, rules) = role.rules.iter().cloned().partition(is_added);
         Self {
             name: name.to_owned(),
             description: role.description.clone(),
-            rules: role.rules.clone(),
-            built_in: built_in(name).is_some(),
+            rules,
+            added_rules,
+            built_in,
         }
     }
 }

@@ -83,3 +83,16 @@ async fn no_role_gets_the_scope_while_a_member_could_not_read_it() {
     );
     member.lifecycle().shutdown().await.unwrap();
 }
+
+#[tokio::test]
+async fn clients_of_the_first_release_find_no_new_scope_in_built_in_roles() {
+    let daemon = Daemon::closed().await;
+    let token = daemon.token("root", "admin").await;
+    for path in ["/api/v1/access/me", "/api/v1/access/roles/reader"] {
+        let (_, role) = text(daemon.with(&token, "GET", path, "").await).await;
+        let role: Value = serde_json::from_str(&role).unwrap();
+        assert!(!role["rules"].to_string().contains("sites"), "{role}");
+        assert_eq!(role["added_rules"][0]["scope"], "sites");
+    }
+    daemon.member.lifecycle().shutdown().await.unwrap();
+}

@@ -57,7 +57,9 @@ impl Run for RoleCommand {
                 let role = role.ok_or(ClientError::refused(404, unknown))?;
                 match session.json() {
                     true => session.show_json(&json!(role)),
-                    false => session.line(&rules_text(&role.rules, "\n")),
+                    false => {
+                        session.line(&rules_text(&[role.rules, role.added_rules].concat(), "\n"))
+                    }
                 }
             }
             Self::Set {
@@ -96,7 +98,7 @@ fn roles_table(roles: &[RoleView], width: Option<u16>) -> String {
     let rows = roles.iter().map(|role| {
         [
             role.name.clone(),
-            rules_text(&role.rules, " "),
+            rules_text(&[&role.rules[..], &role.added_rules].concat(), " "),
             role.description.clone(),
         ]
     });

@@ -28,7 +28,7 @@ fn text(me: &Me) -> String {
         "{name}\nRole {}: {}\n\n{}",
         me.role,
         me.description,
-        rules_text(&me.rules, "\n")
+        rules_text(&[&me.rules[..], &me.added_rules].concat(), "\n")
     )
 }
 
