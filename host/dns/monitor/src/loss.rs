@@ -42,6 +42,8 @@ pub struct LossVerdicts {
     pub detected: SteeringSnapshot,
     /// The snapshot once the verdicts of lost observers have lapsed, too. None if no observer is lost.
     pub lapsed: Option<SteeringSnapshot>,
+    /// How much later that is, at most.
+    pub lapse_ms: u64,
     /// The checks that too few voters can run at some address of the site.
     outvoted: HashSet<Check>,
     /// How long the site's member or uplink takes to count as down, if that decides.
@@ -68,24 +70,27 @@ impl LossVerdicts {
 impl SiteLoss<'_> {
     /// The verdicts afterwards, if the members see what `reports` say of everything else.
     pub fn verdicts(&self, before: &SteeringSnapshot, reports: &MemberReports) -> LossVerdicts {
-        let services = before.services.values().map(|it| &it.document);
-        let mut dead = targets::all(&[self.site], services, &before.addresses());
-        dead.retain(|_, (target, _)| matches!(target, Target::Server { .. }));
-        let members = self.lost.iter().map(|id| Target::Member(*id));
-        dead.extend(members.map(|it| (it.id(), (it, Vec::new()))));
-
+        let dead = self.dead_targets(before);
         let (mut after, mut reports) = (before.clone(), reports.clone());
         let is_observer = |it: &MemberReport| it.view.line().is_some();
         let loses_observer = reports
             .0
             .iter()
             .any(|it| self.lost.contains(&it.id) && is_observer(it));
+        // Other targets can get another verdict only if they lose an observer, or the members disagree on them.
+        let mut seen = reports
+            .0
+            .iter()
+            .flat_map(|it| it.view.observations.values());
+        let concerns_all = loses_observer || seen.any(|it| it.state == TargetState::Down);
+        let all = concerns_all.then(|| before.purposes());
+        let judged = all.as_ref().unwrap_or(&dead);
         reports.0.iter_mut().for_each(|it| self.see_down(it, &dead));
         reports
             .0
             .retain(|it| self.has_quorum || it.view.has_answered);
-        let verdicts = changed_verdicts(before, &dead, &reports, self.now_ms);
-        assume(&mut after, verdicts, &dead);
+        let verdicts = changed_verdicts(before, judged, &reports, self.now_ms);
+        assume(&mut after, verdicts, judged);
         let outvoted = Vec::from_iter(
             dead.keys()
                 .filter(|id| after.verdict(id).is_none_or(|it| it.up)),
@@ -100,16 +105,11 @@ impl SiteLoss<'_> {
         let outvoted = outvoted.collect();
         let silence_ms = self.silence(&mut after);
 
-        let judged = if loses_observer {
-            before.purposes()
-        } else {
-            dead
-        };
         let (mut judge, observers) = (LineJudge::default(), reports.observers());
         let mut judge_at = |mut snapshot: SteeringSnapshot, at_ms| {
             let needed = self.options.min_observers.get();
-            let verdicts = judge.changes(&snapshot, &judged, &observers, needed, at_ms);
-            assume(&mut snapshot, verdicts, &judged);
+            let verdicts = judge.changes(&snapshot, judged, &observers, needed, at_ms);
+            assume(&mut snapshot, verdicts, judged);
             snapshot
         };
         let detected = judge_at(after, self.now_ms);
@@ -123,11 +123,22 @@ impl SiteLoss<'_> {
             lapsed: grace_ms
                 .filter(|_| loses_observer)
                 .map(|ms| judge_at(detected.clone(), self.now_ms + ms)),
+            lapse_ms: grace_ms.unwrap_or(0),
             detected,
             outvoted,
             silence_ms,
             voting_ms: self.options.judge_interval_ms + waits_ms,
         }
+    }
+
+    /// The checks at the site, and its members.
+    fn dead_targets(&self, snapshot: &SteeringSnapshot) -> Targets {
+        let services = snapshot.services.values().map(|it| &it.document);
+        let mut dead = targets::all(&[self.site], services, &snapshot.addresses());
+        dead.retain(|_, (target, _)| matches!(target, Target::Server { .. }));
+        let members = self.lost.iter().map(|id| Target::Member(*id));
+        dead.extend(members.map(|it| (it.id(), (it, Vec::new()))));
+        dead
     }
 
     /// Changes a member's report to what it says afterwards. One that cannot run a check now cannot then either.

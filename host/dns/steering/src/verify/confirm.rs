@@ -92,6 +92,9 @@ impl ZoneVerifier {
         let servers = self
             .find_servers(&copy.zone, &held, !survey.provider.is_remote(), true)
             .await;
+        if servers.servers.is_empty() {
+            return Ok(false);
+        }
         if held.is_mirrored {
             self.accept_unheld(copy, &servers, &mut asked).await?;
         }

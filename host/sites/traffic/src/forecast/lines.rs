@@ -123,14 +123,23 @@ struct Transition<'a> {
 
 impl Decision<'_> {
     fn add(&self, service: &Service, owners: &Owners, outcome: &mut Outcome) {
-        let decided = self.decide(service, owners);
+        let (first, later) = self.decide(service, owners);
+        let decided = later.as_ref().unwrap_or(&first);
         let has_lines = !self.assumed.without_lines.contains(&service.zone);
+        let nobody = Owner::default();
         let mut moves: BTreeMap<_, Vec<Family>> = BTreeMap::new();
         let mut obstacles: BTreeMap<Obstacle, BTreeSet<&LineCode>> = BTreeMap::new();
-        for (line, family, before) in owners.each().filter(|it| has_lines || it.0.is_default()) {
-            let Some(after) = decided.of(line, family) else {
-                continue;
-            };
+        // A last resort may bring a family that the line has not had.
+        let added = decided
+            .each()
+            .filter(|it| owners.lines.contains_key(it.0) && owners.of(it.0, it.1).is_none());
+        for (line, family, _) in owners
+            .each()
+            .chain(added)
+            .filter(|it| has_lines || it.0.is_default())
+        {
+            let [before, after] =
+                [owners, decided].map(|it| it.of(line, family).unwrap_or(&nobody));
             let transition = Transition {
                 service,
                 line,
@@ -139,11 +148,18 @@ impl Decision<'_> {
                 after,
             };
             if before.sites != after.sites {
+                let is_late = first
+                    .of(line, family)
+                    .is_some_and(|it| it.sites != after.sites);
+                let lapse_ms = self
+                    .verdicts
+                    .filter(|_| is_late)
+                    .map_or(0, |it| it.lapse_ms);
                 let key = (
                     line,
                     &before.sites,
                     &after.sites,
-                    self.detection_ms(&transition),
+                    self.detection_ms(&transition) + lapse_ms,
                 );
                 moves.entry(key).or_default().push(family);
             }
@@ -176,16 +192,18 @@ impl Decision<'_> {
         }
     }
 
-    fn decide(&self, service: &Service, before: &Owners) -> Owners {
+    /// The owners once the checks have failed, and once the verdicts of lost observers have lapsed.
+    fn decide(&self, service: &Service, before: &Owners) -> (Owners, Option<Owners>) {
         if let Some(survivors) = &self.survivors {
-            return survivors.take_over(service, before, &self.health);
+            return (survivors.take_over(service, before, &self.health), None);
         }
         let advice = self.assumed.advices.of(service.name.as_str());
         let first = self.health.assign(service, &self.sites, before, advice);
-        match &self.later {
-            Some(later) => later.assign(service, &self.sites, &first, advice),
-            None => first,
-        }
+        let later = self
+            .later
+            .as_ref()
+            .map(|it| it.assign(service, &self.sites, &first, advice));
+        (first, later)
     }
 
     fn detection_ms(&self, transition: &Transition<'_>) -> u64 {
@@ -207,7 +225,7 @@ impl Decision<'_> {
             .survivors
             .as_ref()
             .and_then(|it| it.detection_ms(&service.zone));
-        by_checks.or_else(by_masters).max(by_survivors).unwrap_or(0)
+        by_checks.max(by_masters()).max(by_survivors).unwrap_or(0)
     }
 
     /// Why a line stays at the site that it should leave, or away from the site that returns.
@@ -263,7 +281,12 @@ impl Decision<'_> {
             ..
         } = *transition;
         let has_moved = before.sites != after.sites;
-        if has_moved && after.sites.first() == service.last_resort.as_ref() {
+        if has_moved
+            && service
+                .last_resort
+                .as_ref()
+                .is_some_and(|it| after.sites.contains(it))
+        {
             return Some(Obstacle::LastResort);
         }
         let masters = self

@@ -32,6 +32,8 @@ use crate::forecast::outcome::Outcome;
 
 /// Longer than any check takes to fail.
 const DETECTION_MS: u64 = 9_000;
+/// The followed masters are replaced at some time before this.
+const FAILOVER_MS: u64 = 5_000;
 
 /// The sites in the records, by service, line and type.
 #[derive(Debug, PartialEq)]
@@ -75,6 +77,7 @@ impl Records {
         let before = self
             .0
             .insert(key.map(str::to_owned), to.iter().cloned().collect());
+        self.0.retain(|_, sites| !sites.is_empty());
         assert_eq!(
             before.unwrap_or_default(),
             from.iter().cloned().collect(),
@@ -253,7 +256,10 @@ impl Run {
             scenario: scenario(self.victim, SiteChange::Loss),
             quorum: self.quorum(),
             masters: [("shop/cart".to_owned(), [self.masters[1].to_owned()].into())].into(),
-            failover_ms: BTreeMap::new(),
+            failover_ms: (self.masters[0] != self.masters[1])
+                .then(|| ("shop/cart".to_owned(), FAILOVER_MS))
+                .into_iter()
+                .collect(),
             without_lines: (!self.has_lines).then(zone).into_iter().collect(),
             now_ms: group.now_ms,
         };
@@ -282,7 +288,10 @@ impl Run {
     }
 
     fn kill(&self, group: &mut SimulatedGroup<'_>, forecast: &Outcome, random: &mut StdRng) {
-        let (died_ms, failover_ms) = (group.now_ms, random.random_range(1..10) * 500);
+        let (died_ms, failover_ms) = (
+            group.now_ms,
+            random.random_range(1..FAILOVER_MS / 500) * 500,
+        );
         while group.now_ms < died_ms + DETECTION_MS {
             if group.now_ms == died_ms + failover_ms {
                 move_masters(&mut group.snapshot, self.masters[1], group.now_ms);
