@@ -13,7 +13,7 @@ use redis::{
     AsyncConnectionConfig, Client, Cmd, ConnectionAddr, ErrorKind, FromRedisValue,
     IntoConnectionInfo, Pipeline, RedisConnectionInfo, RedisError, RedisResult, ServerErrorKind,
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 pub(crate) use self::socket::{has_ended, wait_for_close};
@@ -51,8 +51,19 @@ impl Query<'_> {
 struct CachedConnection {
     access: NodeAccess,
     connection: MultiplexedConnection,
+    /// When the first request after its last answer was sent.
+    unanswered_since: Mutex<Option<Instant>>,
     /// Reads and writes a connection over TLS. One in clear owns such a task itself.
     _driver: Option<AbortOnDropHandle<()>>,
+}
+
+impl CachedConnection {
+    /// Over TLS, Kvrocks leaves a connection open after `CLIENT KILL`, and never answers again. Probes give up before
+    /// the connection's own timeout, so that would not replace it.
+    fn is_mute(&self, patience: Duration) -> bool {
+        let since = *self.unanswered_since.lock();
+        self.access.tls.is_some() && since.is_some_and(|it| it.elapsed() > patience)
+    }
 }
 
 /// The connections to all nodes. Clones share them.
@@ -160,7 +171,12 @@ impl NodeConnections {
                 None if self.reconnects => Box::pin(self.connect(node)).await?,
                 None => return Err(NodeError::Unreachable("the connection was closed".into())),
             };
-            match query.send(&mut link.connection.clone()).await {
+            link.unanswered_since
+                .lock()
+                .get_or_insert_with(Instant::now);
+            let answer = query.send(&mut link.connection.clone()).await;
+            *link.unanswered_since.lock() = None;
+            match answer {
                 Err(error) if error.is_connection_dropped() && attempts < ATTEMPTS => attempts += 1,
                 answer => return answer.map_err(|error| self.failed(node, &error)),
             }
@@ -171,7 +187,7 @@ impl NodeConnections {
         let links = self.links.lock();
         links
             .get(&node.addr)
-            .filter(|link| link.access == *node)
+            .filter(|link| link.access == *node && !link.is_mute(self.answer_timeout))
             .cloned()
     }
 
@@ -252,6 +268,7 @@ impl NodeConnections {
                 _ => Ok(CachedConnection {
                     access: node.clone(),
                     connection,
+                    unanswered_since: Mutex::default(),
                     _driver,
                 }),
             }

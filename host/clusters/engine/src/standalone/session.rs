@@ -16,7 +16,7 @@ use crate::clusterx::{Applied, PushMode};
 use crate::engine::Engine;
 use crate::info::replication;
 use crate::link::{NodeConnections, command};
-use crate::names::NodeId;
+use crate::names::{NodeAddr, NodeId};
 use crate::node::{ClusterState, NodeAccess, NodeError, Probe};
 use crate::topology::{Role, Topology};
 
@@ -32,8 +32,9 @@ const MAX_LAG_S: &str = "2";
 const NO_ONE: [&str; 2] = ["NO", "ONE"];
 /// Part of Kvrocks' refusal to follow a node that it still lists as its replica.
 const OWN_REPLICA: &str = "your own replicas";
-/// How often, and at which interval, it is asked again.
-const UNLISTING: (usize, Duration) = (100, Duration::from_millis(20));
+/// How often, and at which interval, it is asked again. Its clients leave meanwhile: it answers none of them for up to a
+/// second as it changes its master.
+const UNLISTING: (usize, Duration) = (20, Duration::from_millis(100));
 
 /// What to do at a node.
 #[derive(Clone, Copy)]
@@ -187,10 +188,14 @@ impl Session<'_> {
         let mut commands = Pipeline::new();
         commands.cmd("SLAVEOF").arg(&master).ignore();
         commands.cmd("INFO").arg("replication");
-        if [NO_ONE, FENCED].contains(&master) != (self.before.role == Role::Master) {
+        let changes_role = [NO_ONE, FENCED].contains(&master) != (self.before.role == Role::Master);
+        // Over TLS, Kvrocks does not close a killed connection, and only stops answering. `READONLY` serves a client better.
+        let can_disconnect = matches!(self.engine, Standalone::Redis(_)) || self.node.tls.is_none();
+        if changes_role && can_disconnect {
+            // Unlike Redis, Kvrocks would close this connection too.
             for kind in ["normal", "pubsub"] {
                 commands
-                    .add_command(command(&["CLIENT", "KILL", "TYPE", kind]))
+                    .add_command(command(&["CLIENT", "KILL", "TYPE", kind, "SKIPME", "yes"]))
                     .ignore();
             }
         }
@@ -200,14 +205,20 @@ impl Session<'_> {
                 Err(NodeError::Refused(reason))
                     if reason.contains(OWN_REPLICA) && attempts < UNLISTING.0 =>
                 {
-                    self.send([command(&["CLIENT", "KILL", "TYPE", "slave"])])
-                        .await?;
+                    // A replica that loses its link sleeps for a second, and cannot take over meanwhile.
+                    if !self.is_replica(master).await {
+                        self.send([command(&["CLIENT", "KILL", "TYPE", "slave"])])
+                            .await?;
+                    }
                     sleep(UNLISTING.1).await;
                     attempts += 1;
                 }
                 answer => break answer?,
             }
         };
+        if changes_role && !can_disconnect {
+            self.close_other_sessions().await?;
+        }
         // Kvrocks does not report its replication while it loads a full copy.
         if let Ok(now) = replication(&info) {
             self.after = Applied {
@@ -218,8 +229,23 @@ impl Session<'_> {
         Ok(())
     }
 
+    /// Whether the server at this host and port answers as a replica.
+    async fn is_replica(&self, other: [&str; 2]) -> bool {
+        let Some(addr) = NodeAddr::listed(&other.join(":")) else {
+            return false;
+        };
+        let probe = self.engine.probe(&self.node.to(&addr)).await;
+        probe.is_ok_and(|it| it.role == Role::Slave)
+    }
+
     async fn fence(&mut self) -> Result<(), NodeError> {
         self.engine.check_fence(self.node).await?;
+        if !self.before.is_fenced {
+            // A round completes a handover as soon as it sees the fence. So a push of an older version, which would lift
+            // it, is ended before that, and finds the new version when it tries again.
+            self.send(self.mark.commands()).await?;
+            self.close_other_sessions().await?;
+        }
         self.stop_writes().await?;
         // One of them may have read the old mark, and lifted the fence.
         if self.close_other_sessions().await? {

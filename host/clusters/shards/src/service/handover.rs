@@ -199,7 +199,10 @@ impl Failover<'_> {
             .push(self.cluster_ref, &desired, self.master, false)
             .await;
         self.end_import(fenced).await?;
-        let is_fenced = |ours: &Probe| matches!(ours.cluster_state, ClusterState::At(at) if at >= fenced.version);
+        let is_fenced = |ours: &Probe| {
+            matches!(ours.cluster_state, ClusterState::At(at) if at >= fenced.version)
+                && (ours.is_fenced || fenced.mode.is_sharded())
+        };
         let waited = self.wait_until(|ours, theirs| {
             !is_fenced(ours) || theirs.is_linked && theirs.sequence >= ours.sequence
         });
