@@ -63,9 +63,7 @@ struct Driver {
 
 /// Runs one seed.
 pub(crate) fn run(seed: u64, defect: Option<Defect>) -> Outcome {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_time().start_paused(true).build().unwrap();
-    runtime.block_on(async { Driver::new(seed, defect).run().await })
+    crate::simulate(async { Driver::new(seed, defect).run().await })
 }
 
 impl Driver {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -141,7 +142,7 @@ impl Group for MemoryGroup {
         stream::pending().boxed()
     }
 
-    async fn votes(&self, _: &ClusterRef, id: &NodeId, _: Duration) -> DownVotes {
+    async fn votes(&self, _: &ClusterRef, id: &NodeId, patience: Duration) -> DownVotes {
         let cluster = self.history.cluster();
         let mut down = 1;
         if let Some((_, node)) = cluster.nodes().find(|(_, node)| node.id == *id) {
@@ -151,7 +152,14 @@ impl Group for MemoryGroup {
                 username: None,
                 password: (!self.password.is_empty()).then(|| self.password.to_owned().into()),
             };
-            let (second, third) = tokio::join!(self.misses(&node), self.misses(&node));
+            let third = async {
+                if self.history.lacks_voter.load(Ordering::Relaxed) {
+                    sleep(patience).await;
+                    return false;
+                }
+                self.misses(&node).await
+            };
+            let (second, third) = tokio::join!(self.misses(&node), third);
             down += usize::from(second) + usize::from(third);
         }
         DownVotes {

@@ -82,6 +82,8 @@ pub(crate) struct History {
     pub(crate) changed: Notify,
     /// A planted defect: the events that count lost writes disappear.
     pub(crate) hides_losses: AtomicBool,
+    /// Whether one of the three voters is gone.
+    pub(crate) lacks_voter: AtomicBool,
     cluster: Mutex<Option<Arc<Cluster>>>,
     jobs: Mutex<Vec<Job>>,
     ledger: Mutex<Ledger>,
@@ -96,6 +98,7 @@ impl History {
             events: Mutex::default(),
             changed: Notify::new(),
             hides_losses: AtomicBool::new(false),
+            lacks_voter: AtomicBool::new(false),
             cluster: Mutex::default(),
             jobs: Mutex::default(),
             ledger: Mutex::new(Ledger::new(twin.clone(), trace.clone())),

@@ -14,10 +14,12 @@
 
 mod driver;
 mod end;
+mod evacuation;
 mod group;
 mod history;
 mod ledger;
 mod races;
+mod site_loss;
 mod stage;
 mod trace;
 mod writer;
@@ -29,9 +31,8 @@ const SEEDS: u64 = 60;
 #[test]
 fn whatever_happens_clusters_recover_and_account_for_every_write() {
     let only = from_environment("PORTOLAN_SEED");
-    let count = from_environment("PORTOLAN_SEEDS").unwrap_or(SEEDS);
     let (mut failures, mut sum) = (vec![], Coverage::new());
-    for seed in only.map_or(0..count, |seed| seed..seed + 1) {
+    for seed in seeds(SEEDS) {
         let outcome = run(seed, None);
         if only.is_some() {
             println!("{}", outcome.trace.join("\n"));
@@ -47,7 +48,7 @@ fn whatever_happens_clusters_recover_and_account_for_every_write() {
     }
     println!("{sum:#?}");
     assert!(failures.is_empty(), "these seeds fail: {failures:?}");
-    if only.is_none() && count >= SEEDS {
+    if only.is_none() && seeds(SEEDS).end >= SEEDS {
         let events = ["failover", "migration-done", "writes-lost", "resynced"];
         for what in events.into_iter().chain(["writes kept", "writes counted"]) {
             assert!(sum.get(what) > Some(&0), "no {what}");
@@ -77,6 +78,23 @@ fn planted_defects_are_found() {
         let mut failures = (0..SEEDS).filter_map(|seed| run(seed, Some(defect)).failure);
         assert!(failures.any(|it| it.contains(finding)), "{defect:?}");
     }
+}
+
+/// The seeds to run: `usual` of them, unless the environment says otherwise.
+fn seeds(usual: u64) -> std::ops::Range<u64> {
+    let all = 0..from_environment("PORTOLAN_SEEDS").unwrap_or(usual);
+    from_environment("PORTOLAN_SEED").map_or(all, |seed| seed..seed + 1)
+}
+
+/// Runs a future on virtual time, and ends all tasks that it has started.
+fn simulate<T>(run: impl Future<Output = T>) -> T {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap()
+        .block_on(run)
 }
 
 fn from_environment(name: &str) -> Option<u64> {

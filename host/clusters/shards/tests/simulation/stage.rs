@@ -8,7 +8,8 @@ use portolan_consensus::Worker;
 use portolan_engine::twin::Twin;
 use portolan_engine::{EngineKind, Engines, NodeAddr};
 use portolan_shards::{
-    Cluster, Controller, NewCluster, NewNodes, NoPolicies, Shards, ShardsOptions,
+    Cluster, ClusterAtSites, ClusterRef, Controller, NewCluster, NewNodes, NoPolicies, Shards,
+    ShardsOptions,
 };
 use prometheus::Registry;
 use tokio::task::JoinSet;
@@ -29,6 +30,7 @@ pub(crate) struct Stage {
     /// The service. It has no state of its own, so it stands for that of every member.
     pub(crate) shards: Arc<Shards>,
     pub(crate) password: &'static str,
+    cluster_ref: ClusterRef,
     /// What runs on the leader: its controller, and the requests that it serves.
     leader: Mutex<JoinSet<()>>,
 }
@@ -53,6 +55,7 @@ impl Stage {
             history,
             shards: shards.unwrap(),
             password,
+            cluster_ref: format!("{NAMESPACE}/{CLUSTER}").parse().unwrap(),
             leader: Mutex::default(),
         }
     }
@@ -67,12 +70,17 @@ impl Stage {
     }
 
     pub(crate) async fn create(&self, kind: EngineKind, nodes: &[NodeAddr], per_shard: usize) {
+        self.create_placed(kind, self.new_nodes(nodes), per_shard)
+            .await;
+    }
+
+    pub(crate) async fn create_placed(&self, kind: EngineKind, nodes: NewNodes, per_shard: usize) {
         let request = NewCluster {
             mode: Default::default(),
-            spread: None,
+            spread: Some(false),
             tls: None,
             name: CLUSTER.into(),
-            nodes: self.new_nodes(nodes),
+            nodes,
             replicas: per_shard,
             engine: Some(kind),
         };
@@ -87,9 +95,9 @@ impl Stage {
     pub(crate) fn elect(&self, election: Duration) {
         *self.leader.lock() = JoinSet::new();
         let controller = Controller::new(self.shards.clone());
+        let cluster_ref = self.cluster_ref.clone();
         self.on_leader(async move {
             sleep(election).await;
-            let cluster_ref = format!("{NAMESPACE}/{CLUSTER}").parse().unwrap();
             let (term, worker) = (CancellationToken::new(), Worker::unlisted("clusters"));
             controller.control(cluster_ref, term, worker).await;
         });
@@ -98,6 +106,10 @@ impl Stage {
     /// Runs a task that ends with the leader.
     pub(crate) fn on_leader(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.leader.lock().spawn(task);
+    }
+
+    pub(crate) fn at_sites(&self) -> ClusterAtSites<'_> {
+        ClusterAtSites::new(&self.shards, &self.cluster_ref)
     }
 
     /// The stored cluster.
