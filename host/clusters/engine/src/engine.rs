@@ -99,7 +99,7 @@ pub trait Engine: Send + Sync {
     }
 
     /// Has a replica take over from its master without a loss, if their kind of server needs no topology for that.
-    /// It may be called for many shards of a cluster at once.
+    /// It may be called for many shards of a cluster at once, but for none that takes part in a migration.
     async fn switch_roles(&self, _replica: &NodeAccess, _master: &NodeAccess) -> RoleSwitch {
         RoleSwitch::default()
     }
@@ -109,8 +109,8 @@ pub trait Engine: Send + Sync {
         Ok(FailoverSettings::default())
     }
 
-    /// Sends a write to `slot` that changes no data. The error is the one that a client would get.
-    async fn test_write(&self, node: &NodeAccess, slot: u16) -> Result<(), NodeError>;
+    /// Sends a write to one of `slots` that changes no data. The error is the one that a client would get.
+    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError>;
 
     /// Whether a node would come back from a restart with its topology, but without its migrations.
     async fn persists_topology(&self, _: &NodeAccess) -> Result<bool, NodeError> {

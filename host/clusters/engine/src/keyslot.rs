@@ -1,5 +1,7 @@
 //! The slot of a key, and a key for a slot.
 
+use std::ops::RangeInclusive;
+
 use crate::names::NodeId;
 use crate::slots::SLOTS;
 
@@ -16,9 +18,14 @@ pub fn hash_slot(key: &str) -> u16 {
 
 /// A key of this slot that no application uses.
 pub(crate) fn key_in(slot: u16) -> String {
+    key_among(slot % SLOTS..=slot % SLOTS)
+}
+
+/// The same for any of several slots, which takes fewer attempts.
+pub(crate) fn key_among(slots: RangeInclusive<u16>) -> String {
     let tags = (0_u32..).map(|number| number.to_string());
     // Consecutive numbers spread evenly over the slots, so one of the tags fits.
-    let tag = tags.into_iter().find(|tag| hash_slot(tag) == slot % SLOTS);
+    let tag = tags.into_iter().find(|tag| slots.contains(&hash_slot(tag)));
     format!(
         "{{{}}}portolan-{}",
         tag.unwrap_or_default(),

@@ -113,8 +113,8 @@ impl Engine for Kvrocks {
         risks::find(EngineKind::Kvrocks, ClusterMode::Sharded, &self.links, node).await
     }
 
-    async fn test_write(&self, node: &NodeAccess, slot: u16) -> Result<(), NodeError> {
-        write_test::run(EngineKind::Kvrocks, node, slot).await
+    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
+        write_test::run(EngineKind::Kvrocks, node, slots).await
     }
 
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {

@@ -30,7 +30,7 @@ use crate::link::{NodeConnections, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
 use crate::names::NodeId;
 use crate::node::{Inspection, NodeAccess, NodeError, Peer, Probe, SlotStatistics, Statistics};
-use crate::slots::{SLOTS, SlotSet};
+use crate::slots::{SLOTS, SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
 use crate::{risks, write_test};
 
@@ -112,8 +112,8 @@ impl Engine for Redis {
         risks::find(EngineKind::Redis, ClusterMode::Sharded, &self.links, node).await
     }
 
-    async fn test_write(&self, node: &NodeAccess, slot: u16) -> Result<(), NodeError> {
-        write_test::run(EngineKind::Redis, node, slot).await
+    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
+        write_test::run(EngineKind::Redis, node, slots).await
     }
 
     async fn failover_settings(&self, node: &NodeAccess) -> Result<FailoverSettings, NodeError> {
@@ -135,7 +135,10 @@ impl Engine for Redis {
 
     async fn switch_roles(&self, replica: &NodeAccess, master: &NodeAccess) -> RoleSwitch {
         let mut stall = None;
-        let error = self.switch_in_turn(replica, master, &mut stall).await.err();
+        let error = self
+            .switch_in_turn(replica, master, false, &mut stall)
+            .await
+            .err();
         RoleSwitch { stall, error }
     }
 

@@ -27,7 +27,7 @@ use crate::names::{NodeAddr, NodeId};
 use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, Statistics};
 use crate::redis::Redis;
 use crate::risks;
-use crate::slots::SlotSet;
+use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Role, Topology};
 
 /// The engine for replica sets, around the one for clusters of the same server.
@@ -144,8 +144,8 @@ impl Engine for Standalone {
         risks::find(self.kind(), ClusterMode::ReplicaSet, self.links(), node).await
     }
 
-    async fn test_write(&self, node: &NodeAccess, slot: u16) -> Result<(), NodeError> {
-        self.server().test_write(node, slot).await
+    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
+        self.server().test_write(node, slots).await
     }
 
     async fn failover_settings(&self, node: &NodeAccess) -> Result<FailoverSettings, NodeError> {

@@ -1,16 +1,21 @@
 //! Tries a write that changes nothing.
 
-use crate::keyslot::key_in;
+use crate::keyslot::key_among;
 use crate::kind::EngineKind;
 use crate::link::{NodeConnections, command};
 use crate::node::{NodeAccess, NodeError};
+use crate::slots::SlotRange;
 
 /// The name of these connections in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-write-test";
 
-/// Writes to a key of `slot` that does not exist, in a way that does not create it.
-pub(crate) async fn run(kind: EngineKind, node: &NodeAccess, slot: u16) -> Result<(), NodeError> {
-    let key = key_in(slot);
+/// Writes to a key of `slots` that does not exist, in a way that does not create it.
+pub(crate) async fn run(
+    kind: EngineKind,
+    node: &NodeAccess,
+    slots: SlotRange,
+) -> Result<(), NodeError> {
+    let key = key_among(slots.first()..=slots.last());
     let write = match kind {
         EngineKind::Kvrocks => command(&["DEL", &key]),
         // A server without free memory still takes `DEL`.

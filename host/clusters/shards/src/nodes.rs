@@ -3,6 +3,7 @@
 mod desired;
 mod identity;
 mod push;
+mod reserved;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use tokio::time::timeout;
 pub(crate) use self::desired::DesiredTopology;
 pub use self::push::PushReport;
 pub(crate) use self::push::Unreached;
+use self::reserved::ReservedNodes;
 use crate::error::ShardsError;
 use crate::migration::Job;
 use crate::model::{Cluster, Node};
@@ -39,6 +41,7 @@ pub(crate) struct Nodes {
     /// The daemon's options, without the settings of a cluster.
     pub(crate) options: Arc<ShardsOptions>,
     pub(crate) last_answers: LastAnswers,
+    pub(crate) reserved: ReservedNodes,
 }
 
 impl Nodes {
@@ -49,6 +52,7 @@ impl Nodes {
             engines,
             options: Arc::new(options),
             last_answers: LastAnswers::default(),
+            reserved: ReservedNodes::default(),
         }
     }
 

@@ -1,16 +1,22 @@
 //! Moves the masters of all clusters, and checks the result.
 
+use std::time::Duration;
+
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use portolan_shards::{
-    ClusterAtSites, ClusterRef, HandoverReport, Relocation, Shard, Shards, ShardsError,
+    ClusterAtSites, ClusterRef, HandoverReport, Outage, Relocation, Shard, Shards, ShardsError,
 };
 use portolan_site_model::{Handovers, Scenario, SiteChange, SitesError, Stall};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::clusters::{SitedClusters, shard_name};
+use crate::clusters::{ClusterCache, SitedClusters, shard_name};
 
-/// How many clusters are moved, and how many masters are tested, at a time.
-const AT_ONCE: usize = 20;
+/// How many clusters are moved, and how many masters are tested, at a time. More would lengthen each stall.
+const AT_ONCE: usize = 10;
+/// How long a return waits for the masters that it has replaced to follow their successors, and how often it looks.
+const RELINK: Duration = Duration::from_secs(5);
+const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 /// None for a scenario in which no master is handed over.
 pub(crate) fn relocation(scenario: &Scenario) -> Option<Relocation<'_>> {
@@ -132,6 +138,36 @@ pub(crate) async fn verify(
         .buffer_unordered(AT_ONCE)
         .try_collect()
         .await
+}
+
+/// Waits a moment until the leader has seen the former masters follow those at `site`. Until then, that site can be
+/// neither lost nor evacuated again. A replica that needs longer shows in the site's readiness.
+pub(crate) async fn await_replicas(cache: &ClusterCache, site: &str) -> Result<(), SitesError> {
+    let is_waiting = |shard: &Shard| {
+        let former = shard
+            .nodes
+            .iter()
+            .find(|it| shard.replaced.as_ref() == Some(&it.id));
+        shard.master().is_some_and(|it| it.is_at(site))
+            && former.is_some_and(|it| match it.outage {
+                Some(outage) => outage == Outage::Behind,
+                None => !it.has_synced || it.synced_at < shard.forks.newest(),
+            })
+    };
+    let deadline = Instant::now() + RELINK;
+    loop {
+        let clusters = cache.current().await?;
+        if Instant::now() > deadline
+            || !clusters
+                .readable
+                .values()
+                .flat_map(|it| &it.shards)
+                .any(is_waiting)
+        {
+            return Ok(());
+        }
+        sleep(LOOK_AGAIN).await;
+    }
 }
 
 /// What a relocation has left undone in a shard.

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use portolan_consensus::Member;
-use portolan_shards::{ClusterAtSites, ClusterRef, HandoverReport, Outage, Shard, Shards};
+use portolan_shards::{
+    ClusterAtSites, ClusterRef, HandoverReport, Outage, Relocation, Shard, Shards,
+};
 use portolan_site_model::{
     ClusterName, Data, DataForecast, DataSites, Followers, Handovers, MasterMove, QuorumForecast,
     Scenario, SiteNode, SitesError, is_same_site,
@@ -92,6 +94,9 @@ impl Data for SiteData {
         let Some(relocation) = relocation(scenario) else {
             return Ok(());
         };
+        if let Relocation::Return(site) = relocation {
+            moves::await_replicas(&self.clusters, site).await?;
+        }
         let clusters = self.clusters.current().await?;
         moves::verify(&self.shards, &clusters, relocation, force).await
     }

@@ -114,14 +114,16 @@ impl Redis {
         if !ours.is_linked && has_restarted {
             return self.force_failover(node).await;
         }
-        self.switch_in_turn(node, old, &mut None).await
+        self.switch_in_turn(node, old, true, &mut None).await
     }
 
     /// Pauses a master, and has its replica take over with all writes. `stall` gets the length of the pause.
+    /// Unless the shard `may_import` slots, no election is tried: clients would wait until most masters have saved a vote.
     pub(super) async fn switch_in_turn(
         &self,
         node: &NodeAccess,
         old: &NodeAccess,
+        may_import: bool,
         stall: &mut Option<Duration>,
     ) -> Result<Pushed, NodeError> {
         let (view, tries_election) = self.prepare_takeover(node).await?;
@@ -158,7 +160,9 @@ impl Redis {
                 let _ = self.resume(old).await;
             }
             let turns = (pause, epoch?);
-            let seized = self.seize(node, &view, tries_election).await?;
+            let seized = self
+                .seize(node, &view, tries_election && may_import)
+                .await?;
             drop(turns);
             if self.has_role_within(old, Role::Slave, HAND_OVER).await == Ok(true) {
                 let _ = self.resume(old).await;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::rig::{PATIENCE, Rig, until};
 use super::{ScenarioResult, Stage, ensure, failure};
-use crate::keyslot::hash_slot;
 use crate::kind::EngineKind;
 use crate::node::{ClusterState, NodeError};
 use crate::slots::SlotSet;
@@ -93,9 +92,9 @@ pub async fn a_planned_failover_keeps_the_data(stage: &dyn Stage) -> ScenarioRes
     })?;
     rig.has(STEP, 1, &pairs).await?;
     rig.refuses(STEP, 0, &pairs[0].0).await?;
-    let slot = hash_slot(&pairs[0].0);
-    let old = engine.test_write(rig.access(0), slot).await;
-    let new = engine.test_write(rig.access(1), slot).await;
+    let range = slots.ranges()[0];
+    let old = engine.test_write(rig.access(0), range).await;
+    let new = engine.test_write(rig.access(1), range).await;
     ensure(STEP, old.is_err() && new.is_ok(), || {
         format!("a test write gets {old:?} from the old master, and {new:?} from the new one")
     })?;

@@ -16,7 +16,7 @@ use crate::forks::LogComparison;
 use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
-use crate::slots::SlotSet;
+use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
 
 /// How long a request is under way at most in a seeded network, in milliseconds.
@@ -101,8 +101,10 @@ impl Engine for Twin {
         }
     }
 
-    async fn test_write(&self, node: &NodeAccess, slot: u16) -> Result<(), NodeError> {
-        let taken = self.on(node, |node| check_writable(node, slot)).await?;
+    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
+        let taken = self
+            .on(node, |node| check_writable(node, slots.first()))
+            .await?;
         taken.map_err(|error| NodeError::Refused(error.to_string()))
     }
 

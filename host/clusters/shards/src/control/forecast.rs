@@ -318,7 +318,8 @@ impl<'a> Aftermath<'a> {
         let misses = interval.mul_f64(RECHECK).max(timeout) * self.options.failover_after;
         let probed = self.loss.election + interval + misses + vote;
         let unopposed = objection + interval.max(timeout + vote);
-        u64::try_from(probed.max(unopposed).as_millis()).unwrap_or(u64::MAX)
+        // The decision is then stored, and pushed.
+        u64::try_from((probed.max(unopposed) + WAY).as_millis()).unwrap_or(u64::MAX)
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::decide::{RoundInputs, decide};
+use super::decide::{Repair, RoundInputs, decide};
 use super::exit_watchers::{ExitWatchers, ReplicaHolds};
 use super::health::{ProbeHistory, RECHECK};
 use super::observe::{Observer, RoundProbes};
@@ -224,6 +224,10 @@ impl<'a> Rounds<'a> {
             self.hurry();
         }
         self.health.forget_resyncs(&stored.document);
+        plan.repairs.retain(|(node, repair)| {
+            !matches!(repair, Repair::Push(_) | Repair::Compare(_))
+                || !self.nodes.reserved.contains(&node.id)
+        });
         self.repairs.start(&stored.document, plan.repairs).await;
         self.exit_watchers
             .watch(&stored.document, &observation.seen);

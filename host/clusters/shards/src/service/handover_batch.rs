@@ -85,6 +85,11 @@ pub(super) async fn hand_over_all(
         if stop.is_cancelled() {
             break;
         }
+        let ids: Vec<NodeId> = batch
+            .iter()
+            .flat_map(|it| [it.master.id.clone(), it.replica.id.clone()])
+            .collect();
+        let _reserved = shards.nodes.reserved.reserve(ids);
         match cluster.uses_gossip() {
             true => switch_roles(&batch, &before, report).await?,
             false => fence_and_switch(&batch, &before, report).await?,
@@ -304,6 +309,12 @@ async fn reopen(failover: Failover<'_>, after: &Cluster, is_paused: bool) -> Ins
         ..
     } = failover;
     let nodes = &shards.nodes;
+    if after.engine == EngineKind::Redis {
+        // Its fence is a pause, in which clients wait until the old master has been told, too.
+        let is_either = |it: &Node| it.id == replica.id || it.id == master.id;
+        nodes.push_to(cluster_ref, after, false, is_either).await;
+        return Instant::now();
+    }
     let mut taken_over = None;
     if failover.is_stored_in(after) {
         // The successor first: the old master sends its clients there.
@@ -319,9 +330,7 @@ async fn reopen(failover: Failover<'_>, after: &Cluster, is_paused: bool) -> Ins
         // The pause ends by itself, too.
         let _ = engine.resume(&access).await;
     }
-    // The fence of Redis and Valkey is a pause, whose clients have waited until now.
-    let has_turned_away = !is_paused && after.engine == EngineKind::Kvrocks;
     taken_over
-        .filter(|_| has_turned_away)
+        .filter(|_| !is_paused)
         .unwrap_or_else(Instant::now)
 }

@@ -161,7 +161,7 @@ impl<'a> ClusterAtSites<'a> {
                 return Err(NodeError::Refused(refusal.reason));
             }
             let (engine, access) = nodes.reach(cluster, master)?;
-            engine.test_write(&access, slots.first()).await
+            engine.test_write(&access, *slots).await
         };
         tested.await.map_err(ShardsError::node(&master.addr))
     }
