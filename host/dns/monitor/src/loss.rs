@@ -38,6 +38,8 @@ pub struct SiteLoss<'a> {
 
 /// What the group knows after the death of a site.
 pub struct LossVerdicts {
+    /// The snapshot before any check has failed, without the latencies of lost observers. None if none is lost.
+    pub undetected: Option<SteeringSnapshot>,
     /// The snapshot once the checks have failed.
     pub detected: SteeringSnapshot,
     /// The snapshot once the verdicts of lost observers have lapsed, too. None if no observer is lost.
@@ -85,6 +87,7 @@ impl SiteLoss<'_> {
         let concerns_all = loses_observer || seen.any(|it| it.state == TargetState::Down);
         let all = concerns_all.then(|| before.purposes());
         let judged = all.as_ref().unwrap_or(&dead);
+        let undetected = loses_observer.then(|| self.without_observers(before, &reports, judged));
         reports.0.iter_mut().for_each(|it| self.see_down(it, &dead));
         reports
             .0
@@ -123,12 +126,28 @@ impl SiteLoss<'_> {
             lapsed: grace_ms
                 .filter(|_| loses_observer)
                 .map(|ms| judge_at(detected.clone(), self.now_ms + ms)),
+            undetected,
             lapse_ms: grace_ms.unwrap_or(0),
             detected,
             outvoted,
             silence_ms,
             voting_ms: self.options.judge_interval_ms + waits_ms,
         }
+    }
+
+    fn without_observers(
+        &self,
+        before: &SteeringSnapshot,
+        reports: &MemberReports,
+        judged: &Targets,
+    ) -> SteeringSnapshot {
+        let (mut after, mut left) = (before.clone(), reports.clone());
+        left.0.retain(|it| !self.lost.contains(&it.id));
+        let needed = self.options.min_observers.get();
+        let verdicts =
+            LineJudge::default().changes(before, judged, &left.observers(), needed, self.now_ms);
+        assume(&mut after, verdicts, judged);
+        after
     }
 
     /// The checks at the site, and its members.

@@ -67,6 +67,9 @@ impl Assumptions {
             site,
             sites: changed.all_sites(),
             verdicts,
+            earlier: verdicts
+                .and_then(|it| it.undetected.as_ref())
+                .map(health_in),
             health: health_in(verdicts.map_or(&changed, |it| &it.detected)),
             later: verdicts.and_then(|it| it.lapsed.as_ref()).map(health_in),
             survivors: (!self.quorum.is_kept).then(|| Survivors::of(&changed, &self.quorum.lost)),
@@ -105,6 +108,8 @@ struct Decision<'a> {
     sites: Vec<Site>,
     /// None for a planned move.
     verdicts: Option<&'a LossVerdicts>,
+    /// The health when observers have fallen silent, and no check has failed yet.
+    earlier: Option<SnapshotHealth<'a>>,
     health: SnapshotHealth<'a>,
     /// The health once the verdicts of lost observers have lapsed.
     later: Option<SnapshotHealth<'a>>,
@@ -198,6 +203,10 @@ impl Decision<'_> {
             return (survivors.take_over(service, before, &self.health), None);
         }
         let advice = self.assumed.advices.of(service.name.as_str());
+        // The latencies of the remaining observers may move a line before the site counts as down.
+        let earlier = self.earlier.as_ref().filter(|_| service.fastest.is_some());
+        let earlier = earlier.map(|it| it.assign(service, &self.sites, before, advice));
+        let before = earlier.as_ref().unwrap_or(before);
         let first = self.health.assign(service, &self.sites, before, advice);
         let later = self
             .later
