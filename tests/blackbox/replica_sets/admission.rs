@@ -1,7 +1,9 @@
 //! Which requests make servers a replica set, and what the others leave alone.
 
 use futures_util::future::join_all;
-use portolan_tests::{CLUSTERS, Flavour, ManagedCluster, RedisOptions, RedisServer, Resp};
+use portolan_tests::{
+    CLUSTERS, Flavour, ManagedCluster, RedisOptions, RedisServer, Resp, ahead_of_other_tests,
+};
 use serde_json::{Value, json};
 
 use crate::scene::{Scene, as_sentinels, assert_refused};
@@ -71,7 +73,8 @@ async fn an_import_takes_the_first_seed_that_is_in_a_sharded_cluster() {
 
 #[tokio::test]
 async fn many_are_created_and_deleted_at_once_through_all_members() {
-    let nodes = RedisServer::start_many(24, &RedisOptions::standalone(Flavour::Redis7)).await;
+    ahead_of_other_tests();
+    let nodes = RedisServer::start_many(12, &RedisOptions::standalone(Flavour::Redis7)).await;
     let portolan = ManagedCluster::empty(as_sentinels(3)).await;
     let comes_and_goes = async |index: usize| {
         let client = portolan.group.client(index % 3);

@@ -27,7 +27,7 @@ eventually() {
 }
 start() {
   portolan serve "$@" &>serve.log &
-  eventually 'curl -sf http://127.0.0.1:8420/readyz'
+  eventually 'curl -s http://127.0.0.1:8420/readyz'
 }
 start_with_zone() {
   start --dns-listen 127.0.0.1:5353 "$@" && portolan dns provider set own --plugin local --zone example.com

@@ -5,7 +5,7 @@ mod tls;
 
 use portolan_access::Scope;
 use portolan_dns::InvalidField;
-use portolan_shards::{Automatic, ClusterRef, ClusterSettings};
+use portolan_shards::{Automatic, ClusterRef, ClusterSettings, ShardsError};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -138,7 +138,10 @@ impl Section for Clusters {
             if differs("tls") || !change.secrets.is_empty() {
                 let tls = tls::wanted(before, after, context.is_rehearsal)?;
                 let set = shards.set_tls(namespace, name, tls, context.is_rehearsal);
-                set.await.map_err(|error| within("tls.", error))?;
+                set.await.map_err(|error| match error {
+                    ShardsError::Invalid { .. } => within("tls.", error),
+                    other => other.into(),
+                })?;
             }
             if differs("placement") {
                 let wanted = cluster.placement.unwrap_or_default();
