@@ -29,7 +29,8 @@ const HOMES: [(&str, &str); 3] = [
 ];
 
 /// Paths whose answers would have secrets if any had.
-const HOLDERS: [&str; 4] = [
+const HOLDERS: [&str; 5] = [
+    "/api/v1/site-credentials/db",
     "/api/v1/access/tokens",
     "/api/v1/dns/providers/ali",
     "/api/v1/dns/webhooks/ops",
@@ -163,10 +164,12 @@ async fn group(home: &Path, search: &mut Search) -> ([Daemon; 3], String) {
     ([first, second, third], admin.clone())
 }
 
-/// What operators set: a token, a DNS account, a webhook and a cluster. They are in use as long as what is returned.
+/// What operators set: a token, a DNS account, a webhook, a hook's credential and a cluster. They are in use as long as
+/// what is returned.
 async fn set_up(client: &Client, search: &mut Search) -> (AliStub, Port, RedisServer) {
     const HOOK: &str = "the-token-in-the-url-of-a-webhook";
     const SIGNS: &str = "the-secret-that-signs-for-a-webhook";
+    const HEADER: &str = "the-header-that-a-hook-sends";
     const PASSWORD: &str = "the-password-of-all-nodes";
 
     let new = json!({"name": "ci", "role": "reader"});
@@ -198,6 +201,10 @@ async fn set_up(client: &Client, search: &mut Search) -> (AliStub, Port, RedisSe
     search.place("the test of a webhook", tested.body);
     search.secret("the URL of a webhook", HOOK);
     search.secret("the secret of a webhook", SIGNS);
+
+    let credential = json!({"origin": "https://db.example.test", "value": HEADER});
+    accepted(client, "PUT", "/api/v1/site-credentials/db", credential).await;
+    search.secret("the credential of a hook", HEADER);
 
     let node = RedisServer::start(RedisOptions::default().with_password(PASSWORD)).await;
     let namespace = json!({"namespace": "ns"});
@@ -246,10 +253,12 @@ async fn answers(client: &Client, search: &mut Search) {
         ("providers/{name}", "providers/ali"),
         ("webhooks/{name}", "webhooks/ops"),
         ("plugins/{name}", "plugins/alidns"),
+        ("site-credentials/{name}", "site-credentials/db"),
         ("{name}", "nothing"),
         ("{zone}", ZONE),
         ("{type}", "A"),
         ("{code}", "GZ"),
+        ("{site}", "GZ"),
         ("{namespace}", "ns"),
         ("{cluster}", "c"),
         ("{shard}", "0"),
