@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 use portolan_tests::{
-    CLUSTERS, Flavour, ManagedCluster, RedisOptions, RedisServer, Resp, ahead_of_other_tests,
+    CLUSTERS, Flavour, ManagedCluster, PATIENCE, RedisOptions, RedisServer, Resp,
 };
 use serde_json::{Value, json};
 
@@ -73,11 +73,11 @@ async fn an_import_takes_the_first_seed_that_is_in_a_sharded_cluster() {
 
 #[tokio::test]
 async fn many_are_created_and_deleted_at_once_through_all_members() {
-    ahead_of_other_tests();
     let nodes = RedisServer::start_many(12, &RedisOptions::standalone(Flavour::Redis7)).await;
     let portolan = ManagedCluster::empty(as_sentinels(3)).await;
     let comes_and_goes = async |index: usize| {
-        let client = portolan.group.client(index % 3);
+        // The requests take turns.
+        let client = portolan.group.client(index % 3).waiting(PATIENCE);
         let mut request = ManagedCluster::request(&nodes[index..=index], 1);
         request["name"] = json!(format!("c{index}"));
         let created = client.post(CLUSTERS, &request).await;
