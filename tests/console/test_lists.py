@@ -7,6 +7,8 @@ from servers import DNS
 
 
 def search(page, text):
+    # A page shows its text before its script listens to keys.
+    page.wait_for_load_state()
     page.keyboard.press("/")
     page.keyboard.insert_text(text)
     with page.expect_navigation():
