@@ -14,6 +14,9 @@ pub fn install(registry: &Registry) -> Result<(), prometheus::Error> {
     )?;
     registry.register(Box::new(counter.clone()))?;
     panic::set_hook(Box::new(move |info| {
+        if is_end_of_runtime(info.payload()) {
+            return;
+        }
         counter.inc();
         let place = info.location().map(ToString::to_string).unwrap_or_default();
         let backtrace = Backtrace::capture();
@@ -27,6 +30,12 @@ pub fn install(registry: &Registry) -> Result<(), prometheus::Error> {
         );
     }));
     Ok(())
+}
+
+/// Tasks of each runtime wait for timers of the other, and one runtime ends first. When the daemon exits with requests
+/// under way, Tokio ends such a task with a panic, a moment before it would be dropped.
+fn is_end_of_runtime(payload: &(dyn Any + Send)) -> bool {
+    message(payload) == "A Tokio 1.x context was found, but it is being shutdown."
 }
 
 fn message(payload: &(dyn Any + Send)) -> &str {
@@ -56,6 +65,19 @@ mod tests {
             family.unwrap().get_metric()[0].get_counter().get_value(),
             1.0
         );
+    }
+
+    #[test]
+    fn a_timer_whose_runtime_has_ended_is_no_defect() {
+        let [ended, other] = [(); 2].map(|()| crate::runtimes::store(1).unwrap());
+        let timer = {
+            let _entered = ended.enter();
+            tokio::time::sleep(std::time::Duration::from_secs(60))
+        };
+        drop(ended);
+        let panic = other.block_on(other.spawn(timer)).unwrap_err();
+        assert!(is_end_of_runtime(&*panic.into_panic()));
+        assert!(!is_end_of_runtime(&"index out of bounds"));
     }
 
     #[test]
