@@ -3,8 +3,8 @@
 use std::fs;
 
 use portolan_tests::{
-    AliStub, Client, Cluster, Daemon, PowerDns, Setup, built_plugins, compiled_plugins, dig,
-    eventually,
+    AliStub, Client, Cluster, Daemon, PATIENCE, PowerDns, Setup, built_plugins, compiled_plugins,
+    dig, eventually,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -47,7 +47,7 @@ async fn the_bare_program_changes_a_record_and_compiles_only_the_plugin_for_that
         .config(CONFIG)
         .variable("PORTOLAN_SANDBOX_CACHE_DIR", cache.to_str().unwrap());
     member.start_ready().await;
-    let client = member.client();
+    let client = member.client().waiting(PATIENCE);
     let loaded = async || -> Vec<Value> {
         let all = listed(&client).await.unwrap().into_iter();
         let loaded = all.filter(|it| it["loaded_at"].is_number());

@@ -32,7 +32,7 @@ pub fn install(registry: &Registry) -> Result<(), prometheus::Error> {
     Ok(())
 }
 
-/// Tasks of each runtime wait for timers of the other, and one runtime ends first. When the daemon exits with requests
+/// A task may wait for a timer of another runtime, which ends before its own. When the daemon exits with requests
 /// under way, Tokio ends such a task with a panic, a moment before it would be dropped.
 fn is_end_of_runtime(payload: &(dyn Any + Send)) -> bool {
     message(payload) == "A Tokio 1.x context was found, but it is being shutdown."
