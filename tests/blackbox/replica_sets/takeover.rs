@@ -46,5 +46,7 @@ async fn sentinels_are_followed_and_warned_of_until_they_stop() {
     scene.nodes[theirs].kill();
     scene.successor_of(theirs).await;
     scene.write(20).await;
-    scene.has_lost_nothing().await;
+    // A possible loss may be reported all the same: Sentinels go on publishing at their old master, which counts as a
+    // write there.
+    assert_eq!(scene.missing().await, 0, "{}", scene.story().await);
 }
