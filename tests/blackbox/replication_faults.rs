@@ -201,3 +201,25 @@ async fn a_member_that_stood_still_does_not_serve_the_past() {
     .await;
     assert_eq!(read, "new");
 }
+
+#[tokio::test]
+async fn a_read_needs_either_follower_but_one_of_them() {
+    let cluster = Cluster::start().await;
+    cluster.client(0).write("k", "v").await.unwrap();
+    let leader = cluster.leader().await;
+    let client = cluster.client(leader);
+    let followers = [1, 2].map(|step| cluster.members[(leader + step) % 3].running());
+    for follower in followers {
+        follower.pause();
+        assert_eq!(
+            eventually("a read", async || client.read("k").await).await,
+            "v"
+        );
+        follower.resume();
+    }
+    followers.iter().for_each(|it| it.pause());
+    eventually("no read", async || {
+        client.read("k").await.err().ok_or("it is answered")
+    })
+    .await;
+}

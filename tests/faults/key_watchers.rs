@@ -80,7 +80,7 @@ async fn follow(members: Addresses, first: usize, goal: watch::Receiver<u64>) {
             break;
         }
         sleep(PAUSE).await;
-        // Members that have started again lack the history, and say so. If all do, a watcher lists the keys.
+        // Members that have got a snapshot lack the history, and say so. If all do, a watcher lists the keys.
         if refusals >= members.len()
             && let Some(reply) = members
                 .ask(turn, "GET", "/api/v1/kv?prefix=count/even", "")

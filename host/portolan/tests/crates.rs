@@ -25,7 +25,7 @@ const CRATES: &str = "
     dns/proposals dns/lines dns/verify dns/health dns/survivor dns/nameserver dns/dnssec dns/line-data dns/networks dns/model
     clusters/shards clusters/model clusters/engine
     wasm/included wasm/index wasm/trust wasm/sandbox
-    group/kv group/access group/backup group/keyring group/consensus group/store group/transport
+    group/kv group/access group/backup group/keyring group/consensus group/store group/memtable group/transport
     wire/rdata wire/tsig wire/credentials
     base/outbound base/tls base/seal base/trace base/tables base/secret-file base/text base/address base/types
     histogram";

@@ -80,6 +80,7 @@ async fn a_watch_says_why_it_ends_and_from_where_it_can_begin() {
         .await
         .unwrap();
     kv(&group, "put k v").await.done();
+    kv(&group, "delete absent").await.done();
     kv(&group, "delete k").await.done();
     let printed = kv(&group, "watch --from 0 --count 2").await.done();
     assert_eq!(
@@ -90,10 +91,33 @@ async fn a_watch_says_why_it_ends_and_from_where_it_can_begin() {
     group.members[0].stop().await;
     assert_eq!(reason(&mut watch).await, "shutting_down");
     group.members[0].start_ready().await;
+    let address = group.members[0].address();
+    let mut resumed = KeyWatch::open(&address, "", "0").await.unwrap();
+    assert_eq!(resumed.next().await.unwrap().name, "progress");
+    for name in ["put", "delete"] {
+        let event = resumed.next().await.unwrap();
+        assert_eq!(
+            (&*event.name, event.data["key"].as_str()),
+            (name, Some("k"))
+        );
+    }
+    drop(resumed);
+
+    // More than the history keeps.
+    let (client, large) = (group.client(0), "v".repeat(1 << 20));
+    for _ in 0..17 {
+        eventually("a write", async || {
+            let put = client
+                .send("PUT", "/api/v1/kv/large", &[], large.clone())
+                .await?;
+            (put.status == 200).then_some(()).ok_or(put.body)
+        })
+        .await;
+    }
     let gone = group.client(0).get("/api/v1/kv/watch?from=0").await;
     assert_eq!(gone.status, 410);
     let oldest = gone.json()["error"]["oldest"].to_string();
-    let mut watch = KeyWatch::open(&group.members[0].address(), "", &oldest)
+    let mut watch = KeyWatch::open(&group.members[0].address(), "k", &oldest)
         .await
         .unwrap();
 

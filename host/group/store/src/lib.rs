@@ -3,9 +3,9 @@
 //! `portolan-consensus` agrees with the other members on the entries of a log. The [`StateMachine`] applies
 //! them here, in the same order on every member, so all copies become equal. It has four parts:
 //! - the *log* ([`log`]): entries and votes, with one fsync for many of them;
-//! - the *state* (`state`, `row`, `live`, `store`, `watch`): an ordered map in memory that serves every read and watch;
+//! - the *state* (`state`, `live`, `store`, `watch`, `replay`): tables in memory that serve every read and watch;
 //! - the *checkpoint* (`checkpoint`): a copy of the state on disk, written in the background;
-//! - the *snapshot* (`snapshot`): the state as it is sent to a member that lags.
+//! - the *snapshot* (`snapshot`, `retention`): the state as it is sent to a member that lags.
 //!
 //! `types` has what all of Portolan reads and writes, and [`raft`] has what the
 //! entries consist of. Only `portolan-consensus` imports this crate. The others get what they need from there.
@@ -20,7 +20,8 @@ pub mod log;
 pub mod machine;
 mod member_node;
 pub mod raft;
-mod row;
+mod replay;
+mod retention;
 mod snapshot;
 mod state;
 mod state_machine;
@@ -32,11 +33,12 @@ pub use checkpoint::{Checkpoint, CheckpointError, CheckpointMetrics, Checkpointe
 pub use identity::{Boot, ClusterId, Incarnation};
 pub use live::{LiveBytes, Owner};
 pub use member_node::MemberNode;
+pub use retention::LogRetention;
 pub use snapshot::{Assembler, Chunk, Chunker, Image, Snapshot, SnapshotError};
 pub use state::State;
 pub use state_machine::{Raft, StateMachine};
 pub use store::Store;
 pub use types::{
-    Consistency, Event, Guard, Key, MemberId, Op, Page, Record, Revision, Scan, Space, Txn,
+    Consistency, Event, Guard, Key, KeyInfo, MemberId, Op, Page, Record, Revision, Scan, Space, Txn,
 };
 pub use watch::{Watch, WatchError};

@@ -133,20 +133,46 @@ pub enum SnapshotError {
 pub struct Assembler {
     state: State,
     sums: Sums,
+    /// The last row that has arrived.
+    last: Option<(Space, Key)>,
     complete: bool,
 }
 
 impl Assembler {
+    /// Begins with the state that the image is to replace. The rows that both have are in memory once.
+    pub fn over(state: State) -> Self {
+        Self {
+            state,
+            ..Self::default()
+        }
+    }
+
     /// Adds a chunk.
     ///
     /// # Errors
     /// When the rows do not match what the sender counted.
     pub fn push(&mut self, chunk: Chunk) -> Result<(), SnapshotError> {
-        for (space, key, record) in chunk.rows {
+        let (before, last) = (self.state.clone(), self.last.clone());
+        let mut old = before.iter_after(last.as_ref()).peekable();
+        for row in chunk.rows {
+            let mut is_known = false;
+            while let Some(old) = old.next_if(|old| (old.0, &old.1) <= (row.0, &row.1)) {
+                is_known = old == row;
+                if !is_known {
+                    self.state.set(old.0, old.1, None);
+                }
+            }
+            let (space, key, record) = row;
             self.sums.add(space, &key, &record);
-            self.state.set(space, key, Some(record));
+            self.last = Some((space, key.clone()));
+            if !is_known {
+                self.state.set(space, key, Some(record));
+            }
         }
         let Some(sums) = chunk.end else { return Ok(()) };
+        for (space, key, _) in old {
+            self.state.set(space, key, None);
+        }
         self.complete = sums == self.sums && sums.rows == self.state.rows();
         match self.complete {
             true => Ok(()),
@@ -231,5 +257,33 @@ mod tests {
                 .try_for_each(|chunk| changed.push(chunk))
                 .is_err()
         );
+    }
+
+    #[test]
+    fn an_image_replaces_all_of_an_older_state_and_shares_what_has_not_changed() {
+        let state = |numbers: std::ops::Range<u64>, skipped: u64| {
+            let mut state = State::default();
+            for number in numbers.filter(|it| it % skipped != 0) {
+                let filling = if number % 3 == 0 { skipped as u8 } else { 0 };
+                let record = Record {
+                    value: vec![filling; 4_000].into(),
+                    created: crate::Revision(1),
+                    modified: crate::Revision(2),
+                };
+                let space = [Space::User, Space::System][number as usize % 2];
+                state.set(space, format!("{number:04}").into(), Some(record));
+            }
+            state
+        };
+        let (old, new) = (state(0..1_000, 5), Image(state(100..900, 7).into()));
+        let mut assembler = Assembler::over(old.clone());
+        for chunk in Chunker::new(new.clone()) {
+            assembler.push(chunk).unwrap();
+        }
+        let Image(assembled) = assembler.finish(&new.meta()).unwrap();
+        assert!(assembled.iter().eq(new.0.iter()));
+        assert_eq!(assembled.live(), new.0.live());
+        let place = |state: &State| state.get(Space::User, "0502").unwrap().value.as_ptr();
+        assert_eq!(place(&assembled), place(&old));
     }
 }

@@ -1,29 +1,26 @@
 //! The state: every space's keys in memory, in order, ready to read.
 //!
-//! The maps share structure between clones (`imbl::OrdMap`), so a clone of the whole state is O(1):
+//! The tables share structure between clones, so a clone of the whole state is O(1):
 //! a checkpoint, a snapshot for a lagging member and a long scan each work on a clone while writes go
 //! on.
 
 use std::collections::HashMap;
-use std::ops::Bound;
 use std::sync::Arc;
 
-use imbl::OrdMap;
-use smol_str::SmolStr;
+use portolan_memtable::{Revisions, Row, Table};
 
 use crate::live::{LiveBytes, Owner};
 use crate::raft::{Entry, LogId, Outcome, Payload, StoredMembership};
-use crate::row::Row;
-use crate::types::{Event, Key, Op, Page, Record, Revision, Scan, Space, Txn};
+use crate::replay::VoidOps;
+use crate::types::{Event, Key, KeyInfo, Op, Page, Record, Revision, Scan, Space, Txn};
 
 /// About what a key costs in memory besides its bytes; counted as live data.
 pub(crate) const ROW_OVERHEAD: u64 = 96;
 
 /// The result of all applied log entries.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct State {
-    /// Short keys lie in the nodes of the map, so a search for one follows no pointers to them.
-    spaces: [OrdMap<SmolStr, Row>; Space::ALL.len()],
+    spaces: [Table; Space::ALL.len()],
     live: LiveBytes,
     /// The last applied entry.
     pub applied: Option<LogId>,
@@ -40,6 +37,20 @@ pub(crate) struct Changes {
     pub applied: Option<LogId>,
     /// The membership as of that entry.
     pub membership: StoredMembership,
+    /// As of that entry, too.
+    pub void: VoidOps,
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self {
+            // Steering has several documents for each record set, and parses them whenever it reads them.
+            spaces: Space::ALL.map(|space| Table::new(space == Space::Steering)),
+            live: LiveBytes::default(),
+            applied: None,
+            membership: Arc::default(),
+        }
+    }
 }
 
 impl State {
@@ -64,14 +75,16 @@ impl State {
         let mut rows = HashMap::new();
         for op in &txn.ops {
             match op {
-                Op::Put { space, key, value } => rows.insert((*space, key), row_bytes(key, value)),
+                Op::Put { space, key, value } => {
+                    rows.insert((*space, key), row_bytes(key, value.len()))
+                }
                 Op::Delete { space, key } => rows.insert((*space, key), 0),
             };
         }
         let (mut before, mut after) = (LiveBytes::default(), LiveBytes::default());
         for ((space, key), bytes) in rows {
-            let row = self.spaces[space as usize].get(&**key);
-            *before.of(space, key) += row.map_or(0, |row| row_bytes(key, row));
+            let row = self.spaces[space as usize].get(key);
+            *before.of(space, key) += row.map_or(0, |row| row_bytes(key, row.value_len()));
             *after.of(space, key) += bytes;
         }
         if after.users > before.users {
@@ -93,7 +106,13 @@ impl State {
 
     /// Reads one key.
     pub fn get(&self, space: Space, key: &str) -> Option<Record> {
-        self.spaces[space as usize].get(key).map(Row::record)
+        self.spaces[space as usize].get(key).as_ref().map(record)
+    }
+
+    /// When a key was last put; zero if it does not exist.
+    pub fn modified(&self, space: Space, key: &str) -> Revision {
+        let row = self.spaces[space as usize].get(key);
+        Revision(row.map_or(0, |row| row.revisions().modified))
     }
 
     /// The keys that begin with `prefix`, in order, from `start` on.
@@ -103,10 +122,28 @@ impl State {
         prefix: &'a str,
         start: &'a str,
     ) -> impl Iterator<Item = (Key, Record)> {
-        let bounds = (Bound::Included(start.max(prefix)), Bound::Unbounded);
-        let rest = self.spaces[space as usize].range::<_, str>(bounds);
-        rest.take_while(move |(key, _)| key.starts_with(prefix))
-            .map(|(key, row)| (key.clone().into(), row.record()))
+        let rows = self.rows_in(space, prefix, start);
+        rows.map(|(key, row)| (key, record(&row)))
+    }
+
+    /// The keys that begin with `prefix`, in order, without the cost of their values.
+    pub fn list<'a>(&'a self, space: Space, prefix: &'a str) -> impl Iterator<Item = KeyInfo> {
+        self.rows_in(space, prefix, "").map(|(key, row)| KeyInfo {
+            key,
+            modified: Revision(row.revisions().modified),
+            value_bytes: row.value_len(),
+        })
+    }
+
+    fn rows_in<'a>(
+        &'a self,
+        space: Space,
+        prefix: &'a str,
+        start: &'a str,
+    ) -> impl Iterator<Item = (Key, Row<'a>)> {
+        let rest = self.spaces[space as usize].rows_from(start.max(prefix));
+        rest.map(|row| (Key::from(row.key()), row))
+            .take_while(move |(key, _)| key.starts_with(prefix))
     }
 
     /// Reads keys in order.
@@ -137,29 +174,50 @@ impl State {
             .into_iter()
             .filter(move |space| *space >= first)
             .flat_map(move |space| {
-                let start = match after {
-                    Some((last, key)) if space == *last => Bound::Excluded(key.as_ref()),
-                    _ => Bound::Unbounded,
-                };
-                self.spaces[space as usize]
-                    .range::<_, str>((start, Bound::Unbounded))
-                    .map(move |(key, row)| (space, key.clone().into(), row.record()))
+                let after = after.filter(|_| space == first).map(|(_, key)| key);
+                self.range(space, "", after.map_or("", |key| key))
+                    .skip_while(move |(key, _)| Some(key) == after)
+                    .map(move |(key, record)| (space, key, record))
             })
     }
 
     /// Sets or removes a row as it was stored elsewhere (when loading, or installing a snapshot).
     pub fn set(&mut self, space: Space, key: Key, record: Option<Record>) {
-        let map = &mut self.spaces[space as usize];
-        let old = match record {
-            Some(record) => {
-                *self.live.of(space, &key) += row_bytes(&key, &record.value);
-                map.insert(key.clone().into(), Row::new(&record))
-            }
-            None => map.remove(&*key),
-        };
-        if let Some(old) = old {
-            *self.live.of(space, &key) -= row_bytes(&key, &old);
+        match record {
+            Some(it) => _ = self.put(space, &key, &it.value, Some(it.created), it.modified),
+            None => _ = self.remove(space, &key),
         }
+    }
+
+    /// Returns the revision of the key's creation. Unless that is given, an existing key keeps it.
+    fn put(
+        &mut self,
+        space: Space,
+        key: &str,
+        value: &[u8],
+        mut created: Option<Revision>,
+        modified: Revision,
+    ) -> Revision {
+        let live = self.live.of(space, key);
+        *live += row_bytes(key, value.len());
+        self.spaces[space as usize].put(key, value, &mut |old| {
+            if let Some(old) = old {
+                *live -= row_bytes(key, old.value_len());
+                created.get_or_insert(Revision(old.revisions().created));
+            }
+            Revisions {
+                created: created.unwrap_or(modified).0,
+                modified: modified.0,
+            }
+        });
+        created.unwrap_or(modified)
+    }
+
+    /// Returns whether the key existed.
+    fn remove(&mut self, space: Space, key: &str) -> bool {
+        let length = self.spaces[space as usize].remove(key);
+        *self.live.of(space, key) -= length.map_or(0, |length| row_bytes(key, length));
+        length.is_some()
     }
 
     /// Applies a log entry, and passes each change to `changed`.
@@ -183,8 +241,7 @@ impl State {
         mut changed: impl FnMut(Event),
     ) -> Outcome {
         for guard in &txn.guards {
-            let row = self.spaces[guard.space as usize].get(&*guard.key);
-            let actual = row.map_or(Revision::ZERO, Row::modified);
+            let actual = self.modified(guard.space, &guard.key);
             if actual != guard.expected {
                 return Outcome::GuardFailed {
                     space: guard.space,
@@ -195,52 +252,40 @@ impl State {
             }
         }
         for op in &txn.ops {
-            match op {
+            let (space, key, record) = match op {
                 Op::Put { space, key, value } => {
-                    let map = &mut self.spaces[*space as usize];
-                    let mut record = Record {
+                    let record = Record {
                         value: value.clone(),
-                        created: revision,
+                        created: self.put(*space, key, value, None, revision),
                         modified: revision,
                     };
-                    *self.live.of(*space, key) += row_bytes(key, &record.value);
-                    let before = match map.get_mut(&**key) {
-                        Some(slot) => {
-                            record.created = slot.created();
-                            Some(std::mem::replace(slot, Row::new(&record)))
-                        }
-                        None => map.insert(key.clone().into(), Row::new(&record)),
-                    };
-                    if let Some(before) = &before {
-                        *self.live.of(*space, key) -= row_bytes(key, before);
-                    }
-                    changed(Event {
-                        revision,
-                        space: *space,
-                        key: key.clone(),
-                        record: Some(record),
-                    });
+                    (space, key, Some(record))
                 }
-                Op::Delete { space, key } => {
-                    let Some(before) = self.spaces[*space as usize].remove(&**key) else {
-                        continue;
-                    };
-                    *self.live.of(*space, key) -= row_bytes(key, &before);
-                    changed(Event {
-                        revision,
-                        space: *space,
-                        key: key.clone(),
-                        record: None,
-                    });
-                }
-            }
+                Op::Delete { space, key } if self.remove(*space, key) => (space, key, None),
+                Op::Delete { .. } => continue,
+            };
+            changed(Event {
+                revision,
+                space: *space,
+                key: key.clone(),
+                record,
+            });
         }
         Outcome::Applied
     }
 }
 
-fn row_bytes(key: &Key, value: &impl AsRef<[u8]>) -> u64 {
-    (key.len() + value.as_ref().len()) as u64 + ROW_OVERHEAD
+fn record(row: &Row<'_>) -> Record {
+    let Revisions { created, modified } = row.revisions();
+    Record {
+        value: row.value(),
+        created: Revision(created),
+        modified: Revision(modified),
+    }
+}
+
+fn row_bytes(key: &str, value_bytes: usize) -> u64 {
+    (key.len() + value_bytes) as u64 + ROW_OVERHEAD
 }
 
 #[cfg(test)]

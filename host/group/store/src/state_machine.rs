@@ -8,7 +8,9 @@ use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 
 use crate::checkpoint::Checkpointer;
+use crate::log::LogStore;
 use crate::raft::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::retention::LogRetention;
 use crate::snapshot::{Image, Snapshot};
 use crate::store::Store;
 
@@ -23,14 +25,23 @@ const APPLY_BATCH: usize = 1_024;
 pub struct StateMachine {
     store: Arc<Store>,
     checkpointer: Checkpointer,
+    log: LogStore,
+    retention: LogRetention,
 }
 
 impl StateMachine {
     /// Changes `store`, whose checkpoint `checkpointer` writes.
-    pub fn new(store: Arc<Store>, checkpointer: Checkpointer) -> Self {
+    pub fn new(
+        store: Arc<Store>,
+        checkpointer: Checkpointer,
+        log: LogStore,
+        retention: LogRetention,
+    ) -> Self {
         Self {
             store,
             checkpointer,
+            log,
+            retention,
         }
     }
 
@@ -75,6 +86,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
         }
         Ok(())
+    }
+
+    /// The log is purged only after a new snapshot.
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
+        (force || !self.retention.is_needed(&self.log, self.store.live_bytes()))
+            .then(|| self.clone())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {

@@ -6,8 +6,11 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
+use crate::checkpoint::Checkpoint;
 use crate::live::{LiveBytes, Owner};
+use crate::log::LogStore;
 use crate::raft::{Entry, LogId, Outcome, StoredMembership};
+use crate::replay::VoidOps;
 use crate::snapshot::Image;
 use crate::state::{Changes, State};
 use crate::types::{Event, Key, MemberId, Page, Record, Revision, Scan, Space, Txn};
@@ -18,18 +21,27 @@ pub struct Store {
     state: RwLock<State>,
     /// Locked after `state`, never before it.
     unwritten: Mutex<HashMap<(Space, Key), Option<Record>>>,
+    /// Locked after `state`, too.
+    void: Mutex<VoidOps>,
     history: WatchHistory,
     applied: watch::Sender<u64>,
 }
 
 impl Store {
-    /// A store that goes on from `state`.
-    pub fn new(state: State) -> Arc<Self> {
+    /// A store that goes on from the `state` of a checkpoint. Watches of the users' keys can begin earlier, as far as the
+    /// log reaches.
+    pub fn new(state: State, checkpoint: &Checkpoint, log: &LogStore) -> Arc<Self> {
         let revision = state.revision();
+        let void = checkpoint.void_ops();
+        let void = void.map_or(VoidOps::starting_after(revision), |it| it.up_to(revision));
+        let history = WatchHistory::starting_after(revision);
+        let (events, complete_after) = void.replay(revision, &|index| log.entry(index));
+        history.restore(events, complete_after);
         Arc::new(Self {
             state: RwLock::new(state),
             unwritten: Mutex::default(),
-            history: WatchHistory::starting_after(revision),
+            void: Mutex::new(void),
+            history,
             applied: watch::Sender::new(revision.0),
         })
     }
@@ -37,6 +49,11 @@ impl Store {
     /// Reads one key.
     pub fn get(&self, space: Space, key: &str) -> Option<Record> {
         self.state.read().get(space, key)
+    }
+
+    /// When a key was last put; zero if it does not exist.
+    pub fn modified(&self, space: Space, key: &str) -> Revision {
+        self.state.read().modified(space, key)
     }
 
     /// Reads keys in order. Works on a clone, so that a long scan blocks nobody.
@@ -114,14 +131,17 @@ impl Store {
         let mut events: Vec<Event> = Vec::new();
         let mut state = self.state.write();
         let mut unwritten = self.unwritten.lock();
+        let mut void = self.void.lock();
         for entry in entries {
+            let earlier = events.len();
             outcomes.push(state.apply_entry(entry, |event| {
                 unwritten.insert((event.space, event.key.clone()), event.record.clone());
                 events.push(event);
             }));
+            void.note(entry, &events[earlier..]);
         }
         let applied = state.revision().0;
-        drop(unwritten);
+        drop((unwritten, void));
         self.history.extend(events);
         drop(state);
         self.applied.send_replace(applied);
@@ -135,6 +155,7 @@ impl Store {
             rows: std::mem::take(&mut *self.unwritten.lock()),
             applied: state.applied,
             membership: (*state.membership).clone(),
+            void: self.void.lock().clone(),
         };
         (Image(Arc::new(state.clone())), changes)
     }
@@ -159,6 +180,7 @@ impl Store {
         self.unwritten.lock().clear();
         *state = (*image.0).clone();
         let revision = state.revision();
+        *self.void.lock() = VoidOps::starting_after(revision);
         self.history.restart_after(revision);
         drop(state);
         self.applied.send_replace(revision.0);

@@ -61,6 +61,17 @@ pub struct Record {
     pub modified: Revision,
 }
 
+/// A key without its value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyInfo {
+    /// The key.
+    pub key: Key,
+    /// When the value was last put.
+    pub modified: Revision,
+    /// The length of the value.
+    pub value_bytes: usize,
+}
+
 /// A condition of a transaction: the key's `modified` revision is still this one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guard {

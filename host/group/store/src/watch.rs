@@ -10,9 +10,9 @@ use tokio::sync::watch;
 use crate::types::{Event, Revision, Space};
 
 /// How many changes of one space are kept.
-const MAX_EVENTS: usize = 16_384;
+pub(crate) const MAX_EVENTS: usize = 16_384;
 /// How many bytes of keys and values they may hold.
-const MAX_BYTES: usize = 16 << 20;
+pub(crate) const MAX_BYTES: usize = 16 << 20;
 
 /// Why a watch cannot go on.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -84,6 +84,12 @@ impl WatchHistory {
             let own = events.extract_if(.., |event| event.space == space);
             self.0[space as usize].send_modify(|ring| own.for_each(|event| ring.push(event)));
         }
+    }
+
+    /// Lets the history of the users' keys begin with these changes, which follow `revision`. Nobody watches yet.
+    pub(crate) fn restore(&self, events: Vec<Event>, revision: Revision) {
+        self.0[Space::User as usize].send_replace(EventRing::starting_after(revision, 0));
+        self.extend(events);
     }
 
     /// Drops everything: a snapshot has moved the state to `revision`.

@@ -3,7 +3,7 @@
 pub(crate) mod envelope;
 pub(crate) mod journal;
 
-use portolan_store::{Consistency, Record, Revision, Scan, Space, Txn};
+use portolan_store::{Consistency, Record, Revision, Space, Txn};
 
 pub use portolan_types::Document;
 
@@ -46,12 +46,10 @@ impl Documents {
         known: Option<&Stored<D>>,
         consistency: Consistency,
     ) -> Result<Option<Stored<D>>, DocumentError> {
-        let Some(record) = self.member.get(self.space, key, consistency).await? else {
-            return Ok(None);
-        };
-        match known {
-            Some(known) if known.modified == record.modified => Ok(Some(known.clone())),
-            _ => stored(key, &record).map(Some),
+        self.member.catch_up(consistency).await?;
+        match known.filter(|known| known.modified == self.member.modified(self.space, key)) {
+            Some(known) => Ok(Some(known.clone())),
+            None => self.load(key, Consistency::Stale).await,
         }
     }
 
@@ -65,12 +63,11 @@ impl Documents {
         prefix: &str,
         consistency: Consistency,
     ) -> Result<Vec<(String, Result<Stored<D>, DocumentError>)>, DocumentError> {
-        let scan = Scan::prefix(prefix);
-        let page = self.member.scan(self.space, scan, consistency).await?;
+        let state = self.member.state(consistency).await?;
         let rest = |key: &str| key.strip_prefix(prefix).unwrap_or(key).to_owned();
-        let items = page.items.iter();
+        let items = state.range(self.space, prefix, "");
         Ok(items
-            .map(|(key, record)| (rest(key), stored(key, record)))
+            .map(|(key, record)| (rest(&key), stored(&key, &record)))
             .collect())
     }
 
@@ -84,11 +81,10 @@ impl Documents {
         prefix: &str,
         consistency: Consistency,
     ) -> Result<(Vec<String>, Revision), DocumentError> {
-        let scan = Scan::prefix(prefix);
-        let page = self.member.scan(self.space, scan, consistency).await?;
+        let state = self.member.state(consistency).await?;
         let rest = |key: &str| key.strip_prefix(prefix).unwrap_or(key).to_owned();
-        let names = page.items.iter().map(|(key, _)| rest(key)).collect();
-        Ok((names, page.revision))
+        let names = state.list(self.space, prefix).map(|it| rest(&it.key));
+        Ok((names.collect(), state.revision()))
     }
 
     /// Commits, and returns the revision.

@@ -22,7 +22,7 @@ use crate::lifecycle::LifecycleState;
 use crate::lifecycle::disk::{self, Directories};
 use crate::member::read_gate::ReadGate;
 use crate::member::write_gate::WriteGate;
-use crate::member::{Core, Inner, Leadership, Member, backpressure, forward};
+use crate::member::{Core, Inner, Leadership, Member, backpressure, forward, quorum_check};
 use crate::membership::{invitation, join, moving, rejoin, voter_change};
 use crate::monitor::telemetry::Telemetry;
 use crate::monitor::{observe, round_trips};
@@ -67,7 +67,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     let directories = Directories::of(group.dir.path(), [group.dir.log(), group.dir.state()])
         .map_err(StartError::io("look at", group.dir.path()))?;
 
-    let store = Store::new(state);
+    let store = Store::new(state, &checkpoint, &log);
     let interval = Duration::from_millis(options.raft.checkpoint_ms);
     let metrics = telemetry.checkpoint.clone();
     let checkpointer = Checkpointer::start(checkpoint, store.clone(), interval, metrics).map_err(
@@ -75,7 +75,12 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     )?;
 
     let peers = Peers::new(group.clone(), &options.raft, telemetry.clone());
-    let machine = StateMachine::new(store.clone(), checkpointer.clone());
+    let machine = StateMachine::new(
+        store.clone(),
+        checkpointer.clone(),
+        log.clone(),
+        peers.retention.clone(),
+    );
     let raft = Raft::new(group.id, config, peers.clone(), log.clone(), machine)
         .await
         .map_err(StartError::raft)?;
@@ -122,6 +127,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
         core,
         limits: options.limits,
         read_gate,
+        quorum_check: Default::default(),
         write_gate: WriteGate::start(raft.clone()),
         rpc_handlers: Default::default(),
         workers: Default::default(),
@@ -141,6 +147,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     history::answer(&member);
     moving::answer(&member);
     backpressure::answer(&member);
+    quorum_check::answer(&member);
     rejoin::answer(&member);
 
     let (weak, stop) = (member.downgrade(), &member.core().stop);

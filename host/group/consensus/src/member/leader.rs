@@ -137,7 +137,7 @@ impl Member {
         {
             return Ok(linearizer.read_log_id().index());
         }
-        self.confirm_as_leader().await
+        self.0.quorum_check.read_index(self).await
     }
 
     /// Asks a quorum whether this member still leads.

@@ -1,6 +1,6 @@
 //! This daemon's member of the group: it reads, writes and watches.
 //!
-//! Any member takes a request and [`forward`]s it to the [`leader`]. Reads share a quorum check ([`read_gate`]). Writes
+//! Any member takes a request and [`forward`]s it to the [`leader`]. Reads share a [`quorum_check`] ([`read_gate`]). Writes
 //! pass the [`quota`] and [`backpressure`], and share a round of replication ([`write_gate`]).
 
 pub(crate) mod backpressure;
@@ -10,6 +10,7 @@ pub(crate) mod draft;
 pub(crate) mod forward;
 pub(crate) mod hook;
 mod leader;
+pub(crate) mod quorum_check;
 pub(crate) mod quota;
 pub(crate) mod read_gate;
 pub(crate) mod workers;
@@ -65,6 +66,7 @@ pub(crate) struct Inner {
     pub core: Core,
     pub limits: Limits,
     pub read_gate: ReadGate,
+    pub quorum_check: quorum_check::QuorumCheck,
     pub write_gate: WriteGate,
     pub rpc_handlers: RpcHandlers,
     pub workers: Workers,
@@ -234,6 +236,12 @@ impl Member {
     pub fn peek(&self, space: Space, key: &str) -> Option<Record> {
         let drafted = draft::read(|state| state.get(space, key));
         drafted.unwrap_or_else(|| self.core().store.get(space, key))
+    }
+
+    /// When a key was last put, as this member has applied it; zero if it does not exist.
+    pub fn modified(&self, space: Space, key: &str) -> Revision {
+        let drafted = draft::read(|state| state.modified(space, key));
+        drafted.unwrap_or_else(|| self.core().store.modified(space, key))
     }
 
     /// Reads keys in order, all as of one revision.

@@ -18,7 +18,7 @@ use openraft::{OptionalSend, RaftNetworkFactory};
 use parking_lot::Mutex;
 use portolan_store::log::payload_bytes;
 use portolan_store::raft::{Entry, LogId, Membership, TypeConfig, Vote};
-use portolan_store::{Chunker, Image, Incarnation, MemberId, MemberNode, Snapshot};
+use portolan_store::{Chunker, Image, Incarnation, LogRetention, MemberId, MemberNode, Snapshot};
 use tokio::runtime::Handle;
 
 use super::link::{Link, LinkError};
@@ -52,6 +52,7 @@ pub(crate) struct Peers {
     /// How long a follower waits for a silent leader. Until then, a silent connection may only be slow.
     silence: Duration,
     runtime: Handle,
+    pub retention: LogRetention,
     telemetry: Arc<Telemetry>,
 }
 
@@ -63,6 +64,7 @@ impl Peers {
             links: Arc::default(),
             silence: Duration::from_millis(lease_ms + election_ms),
             runtime: Handle::current(),
+            retention: LogRetention::default(),
             telemetry,
         }
     }
@@ -109,6 +111,7 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
         PeerNetwork {
             link: self.link(target, node),
             matched: None,
+            retention: self.retention.clone(),
             group: self.group.clone(),
             telemetry: self.telemetry.clone(),
         }
@@ -120,6 +123,7 @@ pub(crate) struct PeerNetwork {
     link: Arc<Link>,
     /// The last entry that the member has taken.
     matched: Option<LogId>,
+    retention: LogRetention,
     group: Arc<Group>,
     telemetry: Arc<Telemetry>,
 }
@@ -236,6 +240,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                     .call(&message, CHUNK_TIMEOUT)
                     .await
                     .map_err(unreachable)?;
+                self.retention.renew();
             }
             let message = InstallSnapshot {
                 transfer,
@@ -251,6 +256,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             closed = cancel => Err(closed.into()),
             sent = send => {
                 let response = sent?;
+                self.retention.renew();
                 self.telemetry.snapshots_sent.inc();
                 Ok(response)
             }

@@ -233,7 +233,7 @@ async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
             })
             .await
         }
-        SnapshotChunk::KIND => reply(frame, |chunk| receive_chunk(session, chunk)).await,
+        SnapshotChunk::KIND => reply(frame, |chunk| receive_chunk(core, session, chunk)).await,
         InstallSnapshot::KIND => reply(frame, |install| finish(member, session, install)).await,
         PullSnapshot::KIND => reply(frame, |pull| send_chunk(member, session, pull)).await,
         RpcRequest::KIND => reply(frame, |question: RpcRequest| member.answer(question)).await,
@@ -364,11 +364,15 @@ async fn enter(member: &Member, session: &Session, welcome: Welcome) -> Result<(
     Ok(())
 }
 
-async fn receive_chunk(session: &Session, message: SnapshotChunk) -> Result<(), Error> {
+async fn receive_chunk(
+    core: &Core,
+    session: &Session,
+    message: SnapshotChunk,
+) -> Result<(), Error> {
     let mut incoming = session.incoming.lock().await;
     let (_, assembler) = match incoming.as_mut() {
         Some(current) if current.0 == message.transfer => current,
-        _ => incoming.insert((message.transfer, Assembler::default())),
+        _ => incoming.insert((message.transfer, Assembler::over(core.store.state()))),
     };
     let pushed = assembler.push(message.chunk);
     if pushed.is_err() {

@@ -14,8 +14,11 @@ use super::error::CheckpointError;
 use super::rows::Extent;
 use crate::machine;
 use crate::raft::{LogId, StoredMembership};
+use crate::replay::VoidOps;
 
 const KEY: &[u8] = b"checkpoint";
+/// Older daemons neither read nor renew it, so it names the log entry that it belongs to.
+const VOID_KEY: &[u8] = b"void-ops";
 const VERSION: u8 = 1;
 /// sled's page cache, for the one entry.
 const CACHE_BYTES: u64 = 1 << 20;
@@ -82,6 +85,25 @@ impl Catalogue {
             )));
         }
         Ok(Some(stored.entry))
+    }
+
+    /// The operations without effect up to this log entry, if they were noted for it or for a later one.
+    pub(super) fn void_ops(&self, applied: Option<LogId>) -> Option<VoidOps> {
+        let bytes = self.db.get(VOID_KEY).ok()??;
+        let (noted_at, void): (Option<LogId>, _) = postcard::from_bytes(&bytes).ok()?;
+        (noted_at >= applied).then_some(void)
+    }
+
+    /// They go to disk with the next entry.
+    pub(super) fn note_void_ops(
+        &self,
+        applied: Option<LogId>,
+        void: &VoidOps,
+    ) -> Result<(), CheckpointError> {
+        let bytes = postcard::to_stdvec(&(applied, void))
+            .map_err(|error| CheckpointError::Catalogue(error.to_string()))?;
+        self.db.insert(VOID_KEY, bytes)?;
+        Ok(())
     }
 
     /// Returns when the entry is on disk.

@@ -21,6 +21,7 @@ pub use self::error::CheckpointError;
 use self::rows::{Extent, RowsFile};
 pub use self::thread::{CheckpointMetrics, Checkpointer};
 use crate::raft::LogId;
+use crate::replay::VoidOps;
 use crate::state::{Changes, State};
 
 /// A rows file may grow by this much beyond twice the live data before it is rewritten.
@@ -106,6 +107,11 @@ impl Checkpoint {
     /// The last log entry that it reflects.
     pub(crate) fn applied(&self) -> Option<LogId> {
         self.entry.applied
+    }
+
+    /// What the log does not say about the entries up to that one; none if an older daemon has written it.
+    pub(crate) fn void_ops(&self) -> Option<VoidOps> {
+        self.catalogue.void_ops(self.entry.applied)
     }
 
     /// Whether to [`rewrite`](Self::rewrite) it, with this many bytes of live data.

@@ -135,9 +135,8 @@ impl CheckpointThread {
                     return;
                 }
                 Err(RecvTimeoutError::Timeout) => {
-                    // Drop the image: while one is held, every change copies the nodes that it touches.
-                    let (_, changes) = self.store.take_changes();
-                    if let Err(error) = self.write(changes) {
+                    let (image, changes) = self.store.take_changes();
+                    if let Err(error) = self.write(image, changes) {
                         tracing::error!(%error, "cannot write the checkpoint; the log keeps growing until it can");
                     }
                 }
@@ -149,21 +148,26 @@ impl CheckpointThread {
 
     fn commit(&mut self) -> Result<Image, CheckpointError> {
         let (image, changes) = self.store.take_changes();
-        self.write(changes)?;
+        self.write(image.clone(), changes)?;
         Ok(image)
     }
 
     /// Writes these changes, or the whole state if the rows file is stale.
-    fn write(&mut self, changes: Changes) -> Result<(), CheckpointError> {
+    fn write(&mut self, image: Image, changes: Changes) -> Result<(), CheckpointError> {
         if changes.rows.is_empty() && changes.applied == self.checkpoint.applied() {
             return Ok(());
         }
         let started = Instant::now();
-        let written = if self.checkpoint.is_stale(self.store.live_bytes()) {
-            self.checkpoint.rewrite(&self.store.image().0)
-        } else {
+        let catalogue = &self.checkpoint.catalogue;
+        let noted = catalogue.note_void_ops(changes.applied, &changes.void);
+        let written = noted.and_then(|()| {
+            if self.checkpoint.is_stale(image.0.live_bytes()) {
+                return self.checkpoint.rewrite(&image.0);
+            }
+            // While an image is held, every change copies the leaf that it touches.
+            drop(image);
             self.checkpoint.commit(&changes)
-        };
+        });
         match written {
             Ok(()) => {
                 let took = started.elapsed().as_secs_f64();

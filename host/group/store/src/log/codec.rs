@@ -84,7 +84,8 @@ pub fn payload_bytes(payload: &Payload) -> u64 {
 
 impl Encode for StoredPayload {
     fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        let body = postcard::to_stdvec(&self.0).map_err(io::Error::other)?;
+        let room = Vec::with_capacity(self.size() as usize);
+        let body = postcard::to_extend(&self.0, room).map_err(io::Error::other)?;
         let length = u32::try_from(body.len()).map_err(io::Error::other)?;
         let mut n = PAYLOAD_VERSION.encode(&mut w)?;
         n += length.encode(&mut w)?;

@@ -1,0 +1,166 @@
+//! The quorum check of a read (ReadIndex, Raft §6.4), with as few messages as a majority needs.
+//!
+//! The leader notes how far the log is committed, and then asks voters whom they follow. If a majority still follows it,
+//! nobody else was elected before the read began. A voter answers from its stored vote, which changes before it grants
+//! another. No clock is involved.
+//!
+//! Only those voters are asked that were the quickest when all were asked last. Whatever is unusual is left to the Raft
+//! core's own check, which is a heartbeat to everybody: a new leader, a change of the voters, a late answer, or a member
+//! of a release without this question.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use openraft::raft::AppendEntriesRequest;
+use openraft::{RaftState, ServerState};
+use parking_lot::Mutex;
+use portolan_store::MemberId;
+use portolan_store::raft::{LogId, StoredMembership, TypeConfig, Vote};
+use tokio::time::{Instant, sleep};
+
+use crate::error::Error;
+use crate::member::{Core, Member, SILENCE};
+use crate::peers::RpcRequest;
+
+const TOPIC: &str = "follows";
+/// How often all voters are asked.
+const ALL_EVERY: Duration = Duration::from_millis(250);
+/// An answer is late after twice the usual time, and this.
+const GRACE: Duration = Duration::from_millis(2);
+
+/// The quickest majority, as it was last found.
+#[derive(Default)]
+pub(crate) struct QuorumCheck(Mutex<Option<Quickest>>);
+
+#[derive(Clone)]
+struct Quickest {
+    voters: Vec<MemberId>,
+    took: Duration,
+    found: Instant,
+}
+
+/// What a leader knows at one moment.
+struct Claim {
+    vote: Vote,
+    committed: LogId,
+    membership: Arc<StoredMembership>,
+}
+
+impl Claim {
+    /// None unless it has committed an entry of its own term, and its voters are settled.
+    fn of(state: &RaftState<TypeConfig>) -> Option<Self> {
+        let (vote, committed) = (*state.vote_ref(), *state.cluster_committed()?);
+        let membership = state.membership_state.effective();
+        let is_settled = state.server_state == ServerState::Leader
+            && *committed.committed_leader_id() == vote.leader_id
+            && *membership.log_id() <= Some(committed)
+            && membership.get_joint_config().len() == 1
+            && membership
+                .voter_ids()
+                .any(|id| id == vote.leader_id.node_id);
+        is_settled.then(|| Self {
+            vote,
+            committed,
+            membership: Arc::clone(membership),
+        })
+    }
+
+    /// The voters that answer first and make a majority with the leader; none if too few of the `asked` follow it.
+    async fn confirm(&self, core: &Core, asked: Option<&[MemberId]>) -> Option<Vec<MemberId>> {
+        let question = postcard::to_stdvec(&(self.vote, self.committed)).ok()?;
+        let question = &RpcRequest::new(TOPIC, question);
+        let ask = |id| async move {
+            let link = core.peers.link(id, self.membership.get_node(&id)?);
+            (link.call(question, SILENCE).await.ok()? == [1]).then_some(id)
+        };
+        let is_asked = |id: &MemberId| *id != core.id() && asked.is_none_or(|it| it.contains(id));
+        let voters = || self.membership.voter_ids();
+        let mut answers = FuturesUnordered::from_iter(voters().filter(is_asked).map(ask));
+        let (needed, mut followers) = (voters().count() / 2, Vec::new());
+        while followers.len() < needed {
+            followers.extend(answers.next().await?);
+        }
+        Some(followers)
+    }
+}
+
+impl QuorumCheck {
+    /// The entry that a read must wait for, if this member still leads.
+    pub(crate) async fn read_index(&self, member: &Member) -> Result<u64, Error> {
+        member.core().check_history()?;
+        // Taken, so that all are asked after a check that has failed.
+        let known = self.0.lock().take();
+        let late = GRACE + 2 * known.as_ref().map_or(Duration::ZERO, |it| it.took);
+        let by_heartbeat = || Box::pin(member.confirm_as_leader());
+        tokio::select! {
+            biased;
+            index = self.ask(member.core(), known) => match index {
+                Some(index) => Ok(index),
+                None => by_heartbeat().await,
+            },
+            index = async { sleep(late).await; by_heartbeat().await } => index,
+        }
+    }
+
+    async fn ask(&self, core: &Core, known: Option<Quickest>) -> Option<u64> {
+        let claim = core.raft.with_raft_state(Claim::of).await.ok()??;
+        let began = Instant::now();
+        let known = known.filter(|it| began < it.found + ALL_EVERY);
+        let asked = known.as_ref().map(|it| &it.voters[..]);
+        let voters = claim.confirm(core, asked).await?;
+        *self.0.lock() = known.or_else(|| {
+            Some(Quickest {
+                voters,
+                took: began.elapsed(),
+                found: began,
+            })
+        });
+        Some(claim.committed.index)
+    }
+}
+
+/// Answers the leader's question from now on.
+pub(crate) fn answer(member: &Member) {
+    member.answer_with(TOPIC, |member, question| {
+        let claim = postcard::from_bytes(question);
+        vec![claim.is_ok_and(|claim| follows(member, claim)).into()]
+    });
+}
+
+/// Whether this member follows that leader, and shares its history.
+fn follows(member: &Member, (vote, committed): (Vote, LogId)) -> bool {
+    let heartbeat = AppendEntriesRequest {
+        vote,
+        prev_log_id: None,
+        entries: Vec::new(),
+        leader_commit: Some(committed),
+    };
+    let core = member.core();
+    core.log.vote() == Some(vote) && member.0.checker.check_entries(core, &heartbeat).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing;
+
+    #[tokio::test]
+    async fn a_member_follows_the_leader_of_its_vote_and_no_other() {
+        let data = tempfile::tempdir().unwrap();
+        let member = testing::start_ready(data.path()).await;
+        let claim = member.core().raft.with_raft_state(Claim::of).await;
+        let Claim {
+            vote, committed, ..
+        } = claim.unwrap().unwrap();
+        assert!(follows(&member, (vote, committed)));
+        let term = vote.leader_id.term;
+        for (term, leader) in [(term - 1, 1), (term, 0), (term + 1, 2)] {
+            assert!(!follows(
+                &member,
+                (Vote::new_committed(term, leader), committed)
+            ));
+        }
+    }
+}

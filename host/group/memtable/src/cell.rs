@@ -1,0 +1,210 @@
+//! One row as bytes: its difference from the sample of its leaf.
+
+#![allow(
+    clippy::expect_used,
+    reason = "it reads only what it has written in this process"
+)]
+
+use std::cmp::Ordering;
+use std::iter::zip;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lz4_flex::block::{compress, compress_with_dict, decompress_with_dict};
+use serde::{Deserialize, Serialize};
+
+/// A value that takes more room has an allocation of its own, which the copies of its leaf share.
+const MAX_INLINE: usize = 160;
+/// A longer value repeats itself, and is compressed without the sample.
+const MAX_SAMPLED: usize = 1 << 10;
+/// A longer value would take too long to compress, and to read.
+const MAX_COMPRESSED: usize = 128 << 10;
+
+/// When a row was written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revisions {
+    /// For the first time.
+    pub created: u64,
+    /// For the last time.
+    pub modified: u64,
+}
+
+/// The row from which the others of a leaf differ. It need not be one of them.
+#[derive(Clone, Default)]
+pub(crate) struct Sample {
+    key: Box<[u8]>,
+    /// None if values are not compressed.
+    value: Option<Box<[u8]>>,
+}
+
+/// The beginning of a cell. The middle of the key follows, then [`Meta`], and the value if it is inline.
+#[derive(Serialize, Deserialize)]
+struct KeyLengths {
+    /// Shared with the beginning of the sample's key.
+    head: usize,
+    middle: usize,
+    /// Shared with its end.
+    tail: usize,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Meta {
+    revisions: Revisions,
+    codec: Codec,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum Codec {
+    Plain,
+    /// LZ4, with the length of the value.
+    Lz4(usize),
+    /// The same, with the sample as its dictionary.
+    Sampled(usize),
+}
+
+/// A new cell, and its value if that is not inline.
+pub(crate) struct Encoded {
+    pub(crate) cell: Vec<u8>,
+    pub(crate) apart: Option<Arc<[u8]>>,
+}
+
+impl Sample {
+    pub(crate) fn new(key: &[u8], value: Option<&[u8]>) -> Self {
+        let fitting = |value: &[u8]| value[..value.len().min(MAX_SAMPLED)].into();
+        Self {
+            key: key.into(),
+            value: value.map(fitting),
+        }
+    }
+
+    pub(crate) fn compresses(&self) -> bool {
+        self.value.is_some()
+    }
+
+    pub(crate) fn encode(&self, key: &[u8], revisions: Revisions, value: &[u8]) -> Encoded {
+        let length = value.len();
+        let compressed = self.value.as_ref().and_then(|sample| match length {
+            ..=MAX_SAMPLED => Some((Codec::Sampled(length), compress_with_dict(value, sample))),
+            _ => (length <= MAX_COMPRESSED).then(|| (Codec::Lz4(length), compress(value))),
+        });
+        let (codec, stored) = match &compressed {
+            Some((codec, bytes)) if bytes.len() < length - length / 4 => (*codec, &bytes[..]),
+            _ => (Codec::Plain, value),
+        };
+        let apart = (stored.len() > MAX_INLINE).then(|| stored.into());
+        let inline = if apart.is_some() { &[] } else { stored };
+        let cell = self.write(key, &Meta { revisions, codec }, inline);
+        Encoded { cell, apart }
+    }
+
+    /// The same row for this sample. A value that does not depend on the old sample is not touched.
+    pub(crate) fn recode(&self, old: &Cell<'_>) -> Encoded {
+        let (key, (meta, inline)) = (old.key(), old.meta());
+        let is_sampled = match meta.codec {
+            Codec::Plain => self.compresses() && old.stored(inline).len() <= MAX_SAMPLED,
+            Codec::Lz4(_) => false,
+            Codec::Sampled(_) => true,
+        };
+        match is_sampled {
+            true => self.encode(&key, meta.revisions, &old.value()),
+            false => Encoded {
+                cell: self.write(&key, &meta, inline),
+                apart: old.apart.cloned(),
+            },
+        }
+    }
+
+    fn write(&self, key: &[u8], meta: &Meta, inline: &[u8]) -> Vec<u8> {
+        let is_same = |(own, other): &(&u8, &u8)| own == other;
+        let head = zip(key, &self.key).take_while(is_same).count();
+        let ends = zip(key[head..].iter().rev(), self.key.iter().rev());
+        let tail = ends.take_while(is_same).count();
+        let middle = key.len() - head - tail;
+        let (mut first, mut second) = ([0; 32], [0; 32]);
+        let lengths = postcard::to_slice(&KeyLengths { head, middle, tail }, &mut first);
+        let meta = postcard::to_slice(meta, &mut second);
+        let [lengths, meta] = [lengths, meta].map(|it| &*it.expect("room for three numbers"));
+        [lengths, &key[head..][..middle], meta, inline].concat()
+    }
+
+    pub(crate) fn read<'a>(&'a self, cell: &'a [u8], apart: Option<&'a Arc<[u8]>>) -> Cell<'a> {
+        let (KeyLengths { head, middle, tail }, rest) =
+            postcard::take_from_bytes(cell).expect("the lengths of a key");
+        let (middle, rest) = rest.split_at(middle);
+        let tail = &self.key[self.key.len() - tail..];
+        Cell {
+            sample: self,
+            key: [&self.key[..head], middle, tail],
+            rest,
+            apart,
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn heap_bytes(&self) -> usize {
+        self.key.len() + self.value.as_ref().map_or(0, |it| it.len())
+    }
+}
+
+/// A cell that is read as far as its key.
+pub(crate) struct Cell<'a> {
+    sample: &'a Sample,
+    key: [&'a [u8]; 3],
+    rest: &'a [u8],
+    apart: Option<&'a Arc<[u8]>>,
+}
+
+impl Cell<'_> {
+    pub(crate) fn key(&self) -> Vec<u8> {
+        self.key.concat()
+    }
+
+    pub(crate) fn text_of_key(&self) -> String {
+        String::from_utf8(self.key()).expect("keys are text")
+    }
+
+    /// Compares its key with another one.
+    pub(crate) fn compare(&self, mut other: &[u8]) -> Ordering {
+        for part in self.key {
+            let (facing, rest) = other.split_at(part.len().min(other.len()));
+            match part.cmp(facing) {
+                Ordering::Equal => other = rest,
+                decided => return decided,
+            }
+        }
+        0.cmp(&other.len())
+    }
+
+    pub(crate) fn revisions(&self) -> Revisions {
+        self.meta().0.revisions
+    }
+
+    pub(crate) fn value_len(&self) -> usize {
+        let (meta, inline) = self.meta();
+        match meta.codec {
+            Codec::Plain => self.stored(inline).len(),
+            Codec::Lz4(length) | Codec::Sampled(length) => length,
+        }
+    }
+
+    pub(crate) fn value(&self) -> Bytes {
+        let (meta, inline) = self.meta();
+        let (length, dictionary) = match (meta.codec, self.apart) {
+            (Codec::Plain, Some(apart)) => return Bytes::from_owner(Arc::clone(apart)),
+            (Codec::Plain, None) => return Bytes::copy_from_slice(inline),
+            (Codec::Lz4(length), _) => (length, None),
+            (Codec::Sampled(length), _) => (length, self.sample.value.as_deref()),
+        };
+        decompress_with_dict(self.stored(inline), length, dictionary.unwrap_or_default())
+            .expect("a compressed value")
+            .into()
+    }
+
+    fn meta(&self) -> (Meta, &[u8]) {
+        postcard::take_from_bytes(self.rest).expect("the revisions of a row")
+    }
+
+    fn stored<'a>(&'a self, inline: &'a [u8]) -> &'a [u8] {
+        self.apart.map_or(inline, |apart| apart)
+    }
+}

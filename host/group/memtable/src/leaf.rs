@@ -1,0 +1,181 @@
+//! Some neighbouring rows, in one allocation.
+
+use std::cmp::Ordering;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::cell::{Cell, Encoded, Revisions, Sample};
+
+/// A row of a table. Each part is decoded when it is asked for.
+pub struct Row<'a>(Cell<'a>);
+
+impl Row<'_> {
+    /// Its key.
+    pub fn key(&self) -> String {
+        self.0.text_of_key()
+    }
+
+    /// When it was written.
+    pub fn revisions(&self) -> Revisions {
+        self.0.revisions()
+    }
+
+    /// The length of its value, in bytes.
+    pub fn value_len(&self) -> usize {
+        self.0.value_len()
+    }
+
+    /// Its value. A long one that is not compressed shares the table's bytes.
+    pub fn value(&self) -> Bytes {
+        self.0.value()
+    }
+}
+
+/// Rows in the order of their keys. No part has spare capacity.
+#[derive(Clone, Default)]
+pub(crate) struct Leaf {
+    sample: Sample,
+    cells: Box<[u8]>,
+    /// Where each cell ends.
+    ends: Box<[u32]>,
+    /// For each row, its value unless that is inline. Empty if all are.
+    apart: Box<[Option<Arc<[u8]>>]>,
+    /// How many rows were replaced since the sample was taken.
+    replaced: usize,
+}
+
+impl Leaf {
+    pub(crate) fn new(sample: Sample) -> Self {
+        Self {
+            sample,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub(crate) fn row(&self, at: usize) -> Row<'_> {
+        let apart = self.apart.get(at).and_then(Option::as_ref);
+        Row(self.sample.read(self.cell(at), apart))
+    }
+
+    /// Where a key is, or where it would be.
+    pub(crate) fn find(&self, key: &str) -> Result<usize, usize> {
+        let (mut low, mut high) = (0, self.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            let cell = self.sample.read(self.cell(middle), None);
+            match cell.compare(key.as_bytes()) {
+                Ordering::Less => low = middle + 1,
+                Ordering::Equal => return Ok(middle),
+                Ordering::Greater => high = middle,
+            }
+        }
+        Err(low)
+    }
+
+    pub(crate) fn insert(&mut self, at: usize, key: &str, revisions: Revisions, value: &[u8]) {
+        let new = self.sample.encode(key.as_bytes(), revisions, value);
+        self.splice(at..at, Some(new));
+    }
+
+    pub(crate) fn replace(&mut self, at: usize, key: &str, revisions: Revisions, value: &[u8]) {
+        let new = self.sample.encode(key.as_bytes(), revisions, value);
+        self.splice(at..at + 1, Some(new));
+        self.replaced += 1;
+        // Documents change their shape together, and the sample must follow.
+        if self.sample.compresses() && self.replaced > self.len() / 2 {
+            *self = self.part(0..self.len(), at);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, at: usize) {
+        self.splice(at..at + 1, None);
+    }
+
+    /// Keeps the first half, and returns the second.
+    pub(crate) fn split(&mut self) -> Self {
+        let half = self.len() / 2;
+        let second = self.part(half..self.len(), half + half / 2);
+        *self = self.part(0..half, half / 2);
+        second
+    }
+
+    /// A leaf with some of these rows, and with the row at `sampled` as its sample.
+    fn part(&self, rows: Range<usize>, sampled: usize) -> Self {
+        let Row(sampled) = self.row(sampled);
+        let value = self.sample.compresses().then(|| sampled.value());
+        let sample = Sample::new(&sampled.key(), value.as_deref());
+        let (mut cells, mut ends, mut apart) = (Vec::new(), Vec::new(), Vec::new());
+        for at in rows {
+            let new = sample.recode(&self.row(at).0);
+            cells.extend(new.cell);
+            ends.push(cells.len() as u32);
+            apart.push(new.apart);
+        }
+        if apart.iter().all(Option::is_none) {
+            apart.clear();
+        }
+        // Copied, because an allocation that shrinks may keep its room.
+        Self {
+            sample,
+            cells: cells[..].into(),
+            ends: ends[..].into(),
+            apart: apart[..].into(),
+            replaced: 0,
+        }
+    }
+
+    /// Puts a cell, or nothing, in the place of some rows.
+    fn splice(&mut self, rows: Range<usize>, new: Option<Encoded>) {
+        let (start, end) = (self.start(rows.start), self.start(rows.end));
+        let (cell, apart) = new.map(|it| (it.cell, it.apart)).unzip();
+        self.splice_apart(rows.clone(), apart);
+        let cell = cell.unwrap_or_default();
+        if cell.len() == end - start {
+            return self.cells[start..end].copy_from_slice(&cell);
+        }
+        self.cells = [&self.cells[..start], &cell, &self.cells[end..]]
+            .concat()
+            .into();
+        let new_end = (start + cell.len()) as u32;
+        let later = self.ends[rows.end..].iter();
+        let earlier = self.ends[..rows.start].iter().copied();
+        self.ends = earlier
+            .chain((!cell.is_empty()).then_some(new_end))
+            .chain(later.map(|it| it - end as u32 + new_end))
+            .collect();
+    }
+
+    fn splice_apart(&mut self, rows: Range<usize>, new: Option<Option<Arc<[u8]>>>) {
+        if self.apart.is_empty() {
+            if !matches!(new, Some(Some(_))) {
+                return;
+            }
+            self.apart = vec![None; self.len()].into();
+        }
+        let mut apart = std::mem::take(&mut self.apart).into_vec();
+        apart.reserve_exact(usize::from(rows.is_empty()));
+        apart.splice(rows, new);
+        self.apart = apart.into();
+    }
+
+    fn start(&self, at: usize) -> usize {
+        at.checked_sub(1).map_or(0, |last| self.ends[last] as usize)
+    }
+
+    fn cell(&self, at: usize) -> &[u8] {
+        &self.cells[self.start(at)..self.start(at + 1)]
+    }
+
+    #[cfg(test)]
+    pub(crate) fn heap_bytes(&self) -> usize {
+        let apart: usize = self.apart.iter().flatten().map(|it| it.len()).sum();
+        let indexes = size_of_val(&*self.ends) + size_of_val(&*self.apart);
+        size_of::<Self>() + self.sample.heap_bytes() + self.cells.len() + indexes + apart
+    }
+}

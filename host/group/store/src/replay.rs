@@ -1,0 +1,169 @@
+//! The recent changes of the users' keys after a restart, so that their watches can resume.
+//!
+//! The log has the transactions, but not what became of them: a guard may have failed, and a delete may have found
+//! nothing. The checkpoint keeps those exceptions for the last entries.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use crate::raft::{Entry, Payload};
+use crate::types::{Event, Op, Record, Revision, Space};
+use crate::watch::{MAX_BYTES, MAX_EVENTS};
+
+/// With more exceptions, the history after a restart is shorter.
+const MAX_VOID: usize = 2_048;
+/// How much of the log a start reads for it, in bytes.
+const MAX_READ: u64 = 2 * MAX_BYTES as u64;
+
+/// The operations on users' keys that had no effect.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct VoidOps {
+    /// Nothing is known about this entry and earlier ones.
+    after: u64,
+    /// The index of the entry, and the place in its transaction; in order.
+    ops: VecDeque<(u64, usize)>,
+}
+
+impl VoidOps {
+    pub(crate) fn starting_after(revision: Revision) -> Self {
+        Self {
+            after: revision.0,
+            ops: VecDeque::new(),
+        }
+    }
+
+    /// Forgets those of later entries, which are applied again.
+    pub(crate) fn up_to(mut self, applied: Revision) -> Self {
+        self.ops.retain(|(index, _)| *index <= applied.0);
+        self.after = self.after.min(applied.0);
+        self
+    }
+
+    /// Notes which operations of an entry are missing among its events.
+    pub(crate) fn note(&mut self, entry: &Entry, events: &[Event]) {
+        let index = entry.log_id.index;
+        let mut events = events
+            .iter()
+            .filter(|it| it.space == Space::User)
+            .peekable();
+        for (place, op) in users_ops(entry) {
+            let is_its = |event: &&Event| {
+                op.key_in(Space::User) == Some(&event.key)
+                    && matches!(op, Op::Put { .. }) == event.record.is_some()
+            };
+            if events.next_if(is_its).is_none() {
+                self.ops.push_back((index, place));
+            }
+        }
+        while let Some(&(oldest, _)) = self.ops.front()
+            && (self.ops.len() > MAX_VOID || oldest + (MAX_EVENTS as u64) < index)
+        {
+            self.after = oldest;
+            self.ops.pop_front();
+        }
+    }
+
+    /// The last changes up to `applied`, oldest first, and the revision after which they are complete. The log does not
+    /// say when a key was created, so `created` is zero in their records.
+    pub(crate) fn replay(
+        &self,
+        applied: Revision,
+        entry_at: &dyn Fn(u64) -> Option<Entry>,
+    ) -> (Vec<Event>, Revision) {
+        let (mut events, mut index, mut bytes) = (Vec::new(), applied.0, 0);
+        let oldest = self.after.max(index.saturating_sub(MAX_EVENTS as u64));
+        while index > oldest
+            && bytes < MAX_READ
+            && let Some(entry) = entry_at(index)
+        {
+            bytes += crate::log::payload_bytes(&entry.payload);
+            let ops = users_ops(&entry).rev();
+            let made = ops.filter(|(place, _)| self.ops.binary_search(&(index, *place)).is_err());
+            events.extend(made.map(|(_, op)| event(op, Revision(index))));
+            index -= 1;
+        }
+        events.reverse();
+        (events, Revision(index))
+    }
+}
+
+fn users_ops(entry: &Entry) -> impl DoubleEndedIterator<Item = (usize, &Op)> {
+    let ops = match &entry.payload {
+        Payload::Normal(command) => &command.0.ops[..],
+        Payload::Blank | Payload::Membership(_) => &[],
+    };
+    let ops = ops.iter().enumerate();
+    ops.filter(|(_, op)| op.key_in(Space::User).is_some())
+}
+
+fn event(op: &Op, revision: Revision) -> Event {
+    let (key, value) = match op.clone() {
+        Op::Put { key, value, .. } => (key, Some(value)),
+        Op::Delete { key, .. } => (key, None),
+    };
+    let record = value.map(|value| Record {
+        value,
+        created: Revision::ZERO,
+        modified: revision,
+    });
+    Event {
+        revision,
+        space: Space::User,
+        key,
+        record,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+
+    use super::*;
+    use crate::raft::{Command, LogId, Vote};
+    use crate::{State, Txn};
+
+    /// Puts and deletes of few keys, some under a guard that mostly fails.
+    fn log(entries: u64) -> Vec<Entry> {
+        let mut rng = StdRng::seed_from_u64(1);
+        let entry = |index: u64| {
+            let mut txn = Txn::new();
+            for _ in 0..rng.random_range(0..5) {
+                let key = rng.random_range(0..3).to_string();
+                txn = match rng.random_range(0..6) {
+                    0 => txn.guard(Space::User, key, Revision::ZERO),
+                    1 => txn.put(Space::System, key, "own"),
+                    2 | 3 => txn.delete(Space::User, key),
+                    _ => txn.put(Space::User, key, rng.random::<u8>().to_string()),
+                };
+            }
+            Entry {
+                log_id: LogId::new(Vote::new(1, 1).leader_id, index),
+                payload: Payload::Normal(Command(txn.into())),
+            }
+        };
+        (0..=entries).map(entry).collect()
+    }
+
+    #[test]
+    fn the_log_gives_the_changes_that_happened_as_far_back_as_it_says() {
+        for (entries, purged, reaches) in [(500, 0, 0..1), (500, 99, 99..100), (9_000, 0, 1..8_000)]
+        {
+            let (log, mut state) = (log(entries), State::default());
+            let (mut void, mut happened) = (VoidOps::default(), Vec::new());
+            for entry in &log {
+                let before = happened.len();
+                state.apply_entry(entry, |event| happened.push(event));
+                void.note(entry, &happened[before..]);
+            }
+            let entry_at = |index| (index > purged).then(|| log[index as usize].clone());
+            let (replayed, after) = void.replay(state.revision(), &entry_at);
+            assert!(reaches.contains(&after.0), "{after}");
+            happened.retain(|event| event.space == Space::User && event.revision > after);
+            for record in happened.iter_mut().flat_map(|event| &mut event.record) {
+                record.created = Revision::ZERO;
+            }
+            assert_eq!(replayed, happened);
+        }
+    }
+}
