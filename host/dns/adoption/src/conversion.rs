@@ -160,7 +160,7 @@ fn proposal_for(
     let mut proposal = proposer(snapshot).of_name(zone, &Vec::from_iter(&sets), choices)?;
     let owners = proposal
         .owners
-        .lines
+        .lines_mut()
         .values_mut()
         .flat_map(BTreeMap::values_mut);
     owners.for_each(|owner| owner.since_ms = now_ms());

@@ -101,9 +101,9 @@ fn histories(state: &State) -> BTreeMap<ZoneName, Vec<Held>> {
 
 fn held(state: &State, (key, record): (Key, Record)) -> Held {
     let (prefix, mut parts, mut part_bytes) = (parts_of(&key), Vec::new(), 0);
-    for (part, record) in state.range(Space::Steering, &prefix, "") {
-        part_bytes += (part.len() + record.value.len()) as u64;
-        parts.push(part);
+    for part in state.list(Space::Steering, &prefix) {
+        part_bytes += (part.key.len() + part.value_bytes) as u64;
+        parts.push(part.key);
     }
     Held {
         created: record.created,

@@ -101,7 +101,7 @@ async fn service_overview(
         .await?;
     let lines = owners.map(|it| it.document.lines).unwrap_or_default();
     let mut served = Vec::new();
-    for (line, families) in lines {
+    for (line, families) in std::sync::Arc::unwrap_or_clone(lines) {
         for (family, owner) in families {
             let sites = owner.sites.iter();
             served.push(ServedLine {

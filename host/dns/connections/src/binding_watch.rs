@@ -39,8 +39,7 @@ impl BindingWatch {
     async fn changed(&self) {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let record = self.member.peek(Space::Steering, &self.key);
-            if record.is_none_or(|record| record.modified != self.revision) {
+            if self.member.modified(Space::Steering, &self.key) != self.revision {
                 return;
             }
         }

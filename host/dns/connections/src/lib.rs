@@ -202,8 +202,7 @@ impl Connections {
 
     fn revision_of_binding(&self, name: &BindingName) -> Revision {
         let key = keys::binding(name);
-        let record = self.store.member.peek(Space::Steering, &key);
-        record.map_or(Revision::ZERO, |record| record.modified)
+        self.store.member.modified(Space::Steering, &key)
     }
 
     /// The name and revision of the binding whose queue the rounds of a copy use.

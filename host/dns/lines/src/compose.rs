@@ -83,7 +83,7 @@ impl Composition<'_> {
     }
 
     fn add_lines(&mut self, served: &Served, name: &DomainName) {
-        for (line, families) in &served.owners.lines {
+        for (line, families) in served.owners.lines.iter() {
             if !line.is_default() && !self.caps.features.lines {
                 if served.service.without_lines == WithoutLines::Refuse {
                     for family in families.keys() {
@@ -390,7 +390,7 @@ mod tests {
     fn a_policys_weights_replace_the_sites_and_a_light_site_needs_a_provider_with_weights() {
         let steered = |bj: u32, has_weights| {
             let mut served = served(json!({"spread": true}), json!({"CT": ["sh", "bj"]}));
-            let families = served.owners.lines.values_mut().next().unwrap();
+            let families = served.owners.lines_mut().values_mut().next().unwrap();
             let steered = json!({"weights": {"sh": 60, "bj": bj}});
             families.get_mut(&Family::Ipv4).unwrap().steered =
                 serde_json::from_value(steered).unwrap();

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_types::Document;
@@ -67,13 +68,21 @@ impl Owner {
 /// The owners of a service's lines. They are stored before any record at a provider changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owners {
-    /// By line and family. Boxed, because a map has room for eleven values even if it holds one.
-    pub lines: BTreeMap<LineCode, BTreeMap<Family, Box<Owner>>>,
+    /// By line and family. Clones share them.
+    pub lines: Arc<ByLine>,
 }
+
+/// Boxed, because a map has room for eleven values even if it holds one.
+type ByLine = BTreeMap<LineCode, BTreeMap<Family, Box<Owner>>>;
 
 impl Document for Owners {}
 
 impl Owners {
+    /// The lines, to change them in this clone alone.
+    pub fn lines_mut(&mut self) -> &mut ByLine {
+        Arc::make_mut(&mut self.lines)
+    }
+
     /// The owner of a line in a family.
     pub fn of(&self, line: &LineCode, family: Family) -> Option<&Owner> {
         self.lines.get(line)?.get(&family).map(Box::as_ref)
@@ -90,7 +99,7 @@ impl Owners {
 
     /// Lets the records hold all addresses of their sites.
     pub fn leave_nothing_out(&mut self) {
-        for owner in self.lines.values_mut().flat_map(BTreeMap::values_mut) {
+        for owner in self.lines_mut().values_mut().flat_map(BTreeMap::values_mut) {
             owner.left_out.clear();
             owner.admitted.clear();
         }
@@ -100,7 +109,7 @@ impl Owners {
     /// sites by line. A site that has not recovered yet stays held.
     pub fn fail_back(&mut self, only: Option<&LineCode>) -> BTreeMap<LineCode, BTreeSet<SiteCode>> {
         let mut released: BTreeMap<LineCode, BTreeSet<SiteCode>> = BTreeMap::new();
-        let lines = self.lines.iter_mut();
+        let lines = self.lines_mut().iter_mut();
         for (line, families) in lines.filter(|(line, _)| only.is_none_or(|only| only == *line)) {
             for owner in families.values_mut() {
                 for code in std::mem::take(&mut owner.waits_for) {
@@ -116,7 +125,7 @@ impl Owners {
     }
 
     pub(crate) fn set(&mut self, line: &LineCode, family: Family, owner: Owner) {
-        let families = self.lines.entry(line.clone()).or_default();
+        let families = self.lines_mut().entry(line.clone()).or_default();
         families.insert(family, Box::new(owner));
     }
 }
@@ -139,7 +148,7 @@ pub struct Move {
 /// The lines that move from one decision to the next.
 pub fn moves(before: &Owners, after: &Owners) -> Vec<Move> {
     let mut moves = Vec::new();
-    for (line, families) in &after.lines {
+    for (line, families) in after.lines.iter() {
         for (family, owner) in families {
             let from = before.of(line, *family);
             let from = from.map(|owner| owner.sites.clone()).unwrap_or_default();
@@ -161,7 +170,7 @@ pub fn moves(before: &Owners, after: &Owners) -> Vec<Move> {
 pub fn line_news(before: &Owners, after: &Owners) -> Vec<String> {
     let joined = |codes: &[SiteCode]| Vec::from_iter(codes.iter().map(SiteCode::as_str)).join(", ");
     let mut sentences = Vec::new();
-    for (line, families) in &after.lines {
+    for (line, families) in after.lines.iter() {
         for (family, owner) in families {
             let (to, why) = (joined(&owner.sites), &owner.why);
             let former = before.of(line, *family);

@@ -228,6 +228,18 @@ pub enum NodeRole {
 impl Document for Service {}
 
 impl Service {
+    /// Whether its lines are decided like those of another service: only their names differ, and neither a check nor a
+    /// policy can tell them apart.
+    pub fn is_steered_like(&self, other: &Self) -> bool {
+        let renamed = || Self {
+            name: other.name.clone(),
+            zone: other.zone.clone(),
+            record: other.record.clone(),
+            ..self.clone()
+        };
+        self.check.is_none() && self.policy.is_none() && renamed() == *other
+    }
+
     /// The absolute name of its records.
     pub fn domain(&self) -> Result<DomainName, InvalidValue> {
         DomainName::in_zone(&self.record, &self.zone)

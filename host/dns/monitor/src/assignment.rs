@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use portolan_consensus::documents::{Stored, encode};
+use bytes::Bytes;
+use portolan_consensus::documents::encode;
+use portolan_dns::SiteCode;
 use portolan_lines::targets::{Target, TargetId};
 use portolan_lines::{FailBack, Owners, Service, Target as ServiceTarget, line_news, moves};
 use portolan_policies::Advices;
-use portolan_steering_store::{EventKind, SnapshotHealth, SteeringSnapshot, keys, revision_of};
+use portolan_steering_store::{EventKind, SnapshotHealth, SteeringSnapshot, keys};
+use portolan_types::Revision;
 
 use crate::evaluator::Writes;
 
@@ -16,6 +19,30 @@ const WAITING_MS: u64 = 1_000;
 const LATENCY_MS: u64 = 5_000;
 /// The windows of fail-backs open and close at whole minutes.
 const MINUTE_MS: u64 = 60_000;
+
+/// What follows from the decision on a service's lines.
+#[derive(Default)]
+struct Decision {
+    /// The new owners as they are stored; none if they stay.
+    text: Option<Bytes>,
+    news: Vec<String>,
+    moved_to: Vec<SiteCode>,
+}
+
+impl Decision {
+    fn new(before: &Owners, after: &Owners) -> Self {
+        if after == before {
+            return Self::default();
+        }
+        let moved = moves(before, after).into_iter();
+        let handed_over = moved.filter(|it| !it.from.is_empty());
+        Self {
+            text: Some(encode(after)),
+            news: line_news(before, after),
+            moved_to: handed_over.flat_map(|moved| moved.to).collect(),
+        }
+    }
+}
 
 /// The writes for the services whose lines get other owners. With `leaves_out`, owners may name dead addresses that
 /// their records omit.
@@ -27,34 +54,35 @@ pub(crate) fn changed_owners(
     let (snapshot, mut writes) = (health_view.snapshot, Writes::default());
     let sites = snapshot.all_sites();
     let nobody = Owners::default();
-    let (mut moved, mut news) = (Vec::new(), Vec::new());
+    let (mut decided, mut decision, mut news) = (None, Decision::default(), Vec::new());
     for (name, service) in &snapshot.services {
         let service = &service.document;
         if matches!(service.target, ServiceTarget::Cluster(_)) {
             continue;
         }
-        let stored: Option<&Stored<Owners>> = snapshot.owners.get(name);
+        let stored = snapshot.owners.get(name);
         let before = stored.map_or(&nobody, |stored| &stored.document);
-        let mut after = health_view.assign(service, &sites, before, advices.of(name));
-        if !leaves_out {
-            after.leave_nothing_out();
+        // Where there are thousands, they were made in series from one pattern.
+        if !decided
+            .is_some_and(|(other, owners)| owners == before && service.is_steered_like(other))
+        {
+            let mut after = health_view.assign(service, &sites, before, advices.of(name));
+            if !leaves_out {
+                after.leave_nothing_out();
+            }
+            (decided, decision) = (Some((service, before)), Decision::new(before, &after));
         }
-        if after == *before {
-            continue;
+        if decision.text.is_some() {
+            news.extend(decision.news.iter().map(|it| (service, it.clone())));
+            writes.moved_to.extend_from_slice(&decision.moved_to);
+            let revision = stored.map_or(Revision::ZERO, |stored| stored.modified);
+            let key = keys::owners(&service.name);
+            writes
+                .documents
+                .push((key, revision, decision.text.clone()));
         }
-        news.extend(
-            line_news(before, &after)
-                .into_iter()
-                .map(|it| (service, it)),
-        );
-        moved.extend(moves(before, &after));
-        let revision = revision_of(&stored.cloned());
-        let key = keys::owners(&service.name);
-        writes.documents.push((key, revision, Some(encode(&after))));
     }
     writes.events = line_events(news);
-    let handed_over = moved.into_iter().filter(|it| !it.from.is_empty());
-    writes.moved_to = handed_over.flat_map(|moved| moved.to).collect();
     writes
 }
 

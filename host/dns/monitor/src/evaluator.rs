@@ -166,7 +166,7 @@ impl Evaluator<'_> {
             .collect();
         let mut owned: BTreeMap<(&SiteCode, &LineCode), i64> = BTreeMap::new();
         for owners in snapshot.owners.values() {
-            for (line, families) in &owners.document.lines {
+            for (line, families) in owners.document.lines.iter() {
                 for code in families.values().flat_map(|owner| &owner.sites) {
                     *owned.entry((code, line)).or_default() += 1;
                 }

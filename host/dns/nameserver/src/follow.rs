@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use portolan_consensus::{Consistency, Event, Member, Scan, Space, Watch, WatchError};
+use portolan_consensus::{Consistency, Event, Member, Space, Watch, WatchError};
 use portolan_types::Revision;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -20,17 +20,14 @@ pub(crate) type Catalogs = watch::Sender<Arc<Catalog>>;
 pub(crate) async fn read(
     member: &Member,
 ) -> Result<(Catalog, Revision), portolan_consensus::Error> {
-    let scan = Scan::prefix(ALL);
-    let page = member
-        .scan(Space::Steering, scan, Consistency::Stale)
-        .await?;
+    let state = member.state(Consistency::Stale).await?;
     let mut catalog = Catalog::default();
-    for (key, record) in &page.items {
-        if let Err(error) = catalog.take(key, Some(record)) {
+    for (key, record) in state.range(Space::Steering, ALL, "") {
+        if let Err(error) = catalog.take(&key, Some(&record)) {
             tracing::error!(%error, "a dns document in the store is ignored");
         }
     }
-    Ok((catalog, page.revision))
+    Ok((catalog, state.revision()))
 }
 
 /// Follows the store from `revision` on, until `shutdown`.

@@ -175,17 +175,17 @@ impl Local {
             mentioned.entry(&key.name).or_default().push(key);
         }
         let mut sets = Sets::new();
+        let state = self.member.state(Consistency::Stale).await?;
         for (name, mentioned) in mentioned {
-            let scan = Scan::prefix(sets_at(zone, name));
-            let page = self.member.scan(Space::Steering, scan, Consistency::Stale);
-            let page = page.await?;
-            for (key, record) in &page.items {
-                let Some(set) = documents::set_near(key, Some(name)) else {
+            for row in state.list(Space::Steering, &sets_at(zone, name)) {
+                let Some(set) = documents::set_near(&row.key, Some(name)) else {
                     continue;
                 };
                 let matters = |it: &&RecordKey| **it == set || apply::clash(it, &set);
-                if mentioned.iter().any(matters) {
-                    let document: SetDocument = decode(key, &record.value)?;
+                if mentioned.iter().any(matters)
+                    && let Some(record) = state.get(Space::Steering, &row.key)
+                {
+                    let document: SetDocument = decode(&row.key, &record.value)?;
                     let current = StoredSet {
                         data: document.into_data(),
                         modified: Some(record.modified),

@@ -131,7 +131,7 @@ impl Proposer {
                 duty.weight = duty.weight.or(weight);
                 for &family in &answers.families {
                     if !self.pool.addresses(index, &[family]).is_empty() {
-                        let owner = owners.lines.entry(line.clone()).or_default();
+                        let owner = owners.lines_mut().entry(line.clone()).or_default();
                         let owner = owner.entry(family).or_default();
                         owner.sites.push(self.pool.sites[index].code.clone());
                         owner.sites.sort();

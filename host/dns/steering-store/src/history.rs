@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{decode, encode};
-use portolan_consensus::{Scan, Space, Txn};
+use portolan_consensus::{Space, Txn};
 use portolan_dns::{BindingName, RecordData, RecordKey, ZoneName};
 use portolan_types::{Document, Revision};
 use schemars::JsonSchema;
@@ -146,14 +146,16 @@ impl<'a> ZoneHistories<'a> {
             let message = format!("{limit} is not between 1 and {MAX_CHANGES}");
             return Err(SteeringError::invalid("limit", message));
         }
-        let scan = Scan::prefix(keys::HISTORIES);
-        let page = self.store.member.scan(Space::Steering, scan, Linearizable);
-        let mut stored = page.await?.items;
-        stored.sort_by_key(|(_, record)| std::cmp::Reverse(record.modified));
+        let state = self.store.member.state(Linearizable).await?;
+        let mut stored = Vec::from_iter(state.list(Space::Steering, keys::HISTORIES));
+        stored.sort_by_key(|row| std::cmp::Reverse(row.modified));
         let provider = keys::provider_filter(self.provider)?;
         let copies = self.store.copies(Stale).await?;
         let mut changes: Vec<ZoneChange> = Vec::new();
-        for (key, record) in stored {
+        for key in stored.into_iter().map(|row| row.key) {
+            let Some(record) = state.get(Space::Steering, &key) else {
+                continue;
+            };
             let zone = zone_name(key.strip_prefix(keys::HISTORIES).unwrap_or(&key))?;
             let history: History = decode(&key, &record.value)?;
             // The remaining histories were written even earlier.

@@ -7,6 +7,7 @@ mod service_health;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use bytes::Bytes;
 use imbl::OrdMap;
 use portolan_consensus::documents::{Stored, decode};
 use portolan_consensus::{Consistency, Member, Record, Space};
@@ -61,6 +62,9 @@ pub struct SteeringSnapshot {
     pub arrived_ms: OrdMap<String, u64>,
     /// The latest of these times.
     pub last_arrival_ms: u64,
+    /// The owners that were decoded last, with their text. Services that have moved together have the same, and share
+    /// them.
+    pub last_owners: Option<(Bytes, Owners)>,
 }
 
 impl SteeringSnapshot {
@@ -100,10 +104,10 @@ impl SteeringSnapshot {
         let (mut newer, mut stored) = (self.clone(), 0);
         newer.revision = state.revision();
         for prefix in Self::PREFIXES {
-            for (key, record) in state.range(Space::Steering, prefix, "") {
+            for row in state.list(Space::Steering, prefix) {
                 stored += 1;
-                if record.modified > self.revision {
-                    newer.apply(&key, Some(&record));
+                if row.modified > self.revision {
+                    newer.apply(&row.key, state.get(Space::Steering, &row.key).as_ref());
                 }
             }
         }
@@ -131,7 +135,7 @@ impl SteeringSnapshot {
     }
 
     /// Sets or deletes a document in this copy alone, to see what would follow.
-    pub fn assume(&mut self, key: &str, value: Option<bytes::Bytes>) {
+    pub fn assume(&mut self, key: &str, value: Option<Bytes>) {
         let record = value.map(|value| Record {
             value,
             created: self.revision,
@@ -207,7 +211,7 @@ impl SteeringSnapshot {
         } else if let Some(rest) = key.strip_prefix(keys::SERVICES) {
             update(&mut self.services, rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::OWNERS) {
-            update(&mut self.owners, rest, key, record)
+            self.update_owners(rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::FIGURES) {
             // No failover depends on these two, so one that cannot be read must not stop the lines.
             return drop(update(&mut self.figures, rest, key, record));
@@ -232,6 +236,24 @@ impl SteeringSnapshot {
             Ok(()) => self.unreadable.remove(key),
             Err(reason) => self.unreadable.insert(key.to_owned(), reason),
         };
+    }
+
+    fn update_owners(
+        &mut self,
+        service: &str,
+        key: &str,
+        record: Option<&Record>,
+    ) -> Result<(), String> {
+        if let Some((record, (text, owners))) = record.zip(self.last_owners.as_ref())
+            && record.value == *text
+        {
+            insert(&mut self.owners, service, record, owners.clone());
+            return Ok(());
+        }
+        update(&mut self.owners, service, key, record)?;
+        let decoded = record.zip(self.owners.get(service));
+        self.last_owners = decoded.map(|(record, it)| (record.value.clone(), it.document.clone()));
+        Ok(())
     }
 
     /// The known addresses of all sites.
@@ -326,11 +348,15 @@ fn update<D: Document + Clone>(
         return Ok(());
     };
     let document = decode(key, &record.value).map_err(|error| error.to_string())?;
+    insert(documents, rest, record, document);
+    Ok(())
+}
+
+fn insert<D: Clone>(documents: &mut DocumentMap<D>, rest: &str, record: &Record, document: D) {
     let stored = Stored {
         document,
         created: record.created,
         modified: record.modified,
     };
     documents.insert(rest.to_owned(), stored);
-    Ok(())
 }

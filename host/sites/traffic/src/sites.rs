@@ -10,7 +10,11 @@ use portolan_types::now_ms;
 
 pub(crate) fn all(snapshot: &SteeringSnapshot) -> Vec<TrafficSite> {
     let mut served: BTreeMap<&SiteCode, BTreeMap<&LineCode, usize>> = BTreeMap::new();
-    for (line, families) in snapshot.owners.values().flat_map(|it| &it.document.lines) {
+    for (line, families) in snapshot
+        .owners
+        .values()
+        .flat_map(|it| it.document.lines.iter())
+    {
         let mut codes = Vec::from_iter(families.values().flat_map(|owner| &owner.sites));
         codes.sort();
         codes.dedup();

@@ -303,7 +303,8 @@ impl Round<'_> {
         let made = made.map(|(action, _)| action);
         inboxes.round_ended(scope, part.began, &survey, made.clone());
         match is_whole {
-            true if asked.is_empty() => {}
+            // Nobody else writes into the store.
+            true if asked.is_empty() || !survey.provider.is_remote() => {}
             true => {
                 let before = std::mem::take(&mut survey.observed);
                 memory.unmanaged.record_write(before, asked.into_iter());

@@ -265,6 +265,11 @@ impl ZoneMemory {
     /// because the provider stored something else or another writer changes it back. The first repetition
     /// follows at once, and later ones with growing pauses.
     pub(crate) fn made(&mut self, action: &Action, options: &SteeringOptions, now: Instant) {
+        // The store keeps what it is given.
+        if self.whole.as_ref().is_some_and(|it| !it.is_remote) {
+            self.tried.remove(&action.key);
+            return;
+        }
         let tried = self.entry(action, now);
         tried.attempts += 1;
         tried.writes += 1;

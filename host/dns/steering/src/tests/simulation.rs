@@ -187,7 +187,7 @@ impl Run {
                         (own.line.clone(), owner)
                     });
                     Owners {
-                        lines: lines.collect(),
+                        lines: BTreeMap::from_iter(lines).into(),
                     }
                 });
                 claims.collect()

@@ -92,7 +92,8 @@ impl ZoneWatch {
     /// Ends when no binding has the copy.
     async fn run(mut self) {
         loop {
-            match self.step().await {
+            // Boxed, because thousands of watches wait.
+            match Box::pin(self.step()).await {
                 Ok(Some(next)) => drop(timeout_at(next, self.inbox.updated.notified()).await),
                 Ok(None) => return self.parent.inboxes.remove(&self.copy),
                 Err(error) => {

@@ -54,7 +54,11 @@ impl<'a> Survivors<'a> {
             .flat_map(|it| &it.rules);
         for rule in rules.filter(|it| *it.key.service == *service.name.as_str()) {
             let (line, family) = (&rule.key.line, rule.key.family);
-            let Some(owner) = after.lines.get_mut(line).and_then(|it| it.get_mut(&family)) else {
+            let Some(owner) = after
+                .lines_mut()
+                .get_mut(line)
+                .and_then(|it| it.get_mut(&family))
+            else {
                 continue;
             };
             let health = |site: &Site| match site.intent {

@@ -82,7 +82,8 @@ impl Services {
         let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
         let followed = service.follow.as_ref();
         let away_from_data = followed.and_then(|it| it.why_away(health_view.masters(it), &owners));
-        let served_by = owners.lines.into_iter().map(|(line, families)| {
+        let lines = std::sync::Arc::unwrap_or_clone(owners.lines);
+        let served_by = lines.into_iter().map(|(line, families)| {
             let families = families.into_iter().map(|(family, owner)| {
                 let listing = sites.iter().filter(|site| service.is_listed(&line, site));
                 let owner = OwnerView {

@@ -112,18 +112,22 @@ impl Round<'_> {
         let mut applied = History::default();
         for (action, result) in results {
             ownership::learn(&mut index.owned, action, result, now_ms());
-            if matches!(result, Ok(Outcome::Applied)) {
-                applied.push(HistoryEntry {
-                    at_ms: now_ms(),
-                    by: store.member.id(),
-                    provider: is_named.then(|| survey.origin.binding.clone()),
-                    action: action.kind.as_str().to_owned(),
-                    key: action.key.clone(),
-                    before: action.before.as_ref().map(|set| set.data.clone()),
-                    after: action.after.as_ref().map(|set| set.data.clone()),
-                    reason: action.reason.clone().into_owned(),
-                });
-            }
+        }
+        let newest = results
+            .iter()
+            .rev()
+            .filter(|it| matches!(it.1, Ok(Outcome::Applied)));
+        for (action, _) in newest.take(History::MAX_ENTRIES) {
+            applied.entries.push_front(HistoryEntry {
+                at_ms: now_ms(),
+                by: store.member.id(),
+                provider: is_named.then(|| survey.origin.binding.clone()),
+                action: action.kind.as_str().to_owned(),
+                key: action.key.clone(),
+                before: action.before.as_ref().map(|set| set.data.clone()),
+                after: action.after.as_ref().map(|set| set.data.clone()),
+                reason: action.reason.clone().into_owned(),
+            });
         }
         let made = results.iter().filter(|(_, result)| is_made(result));
         let names = made.map(|(action, _)| action.key.name.clone()).collect();
