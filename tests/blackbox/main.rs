@@ -55,6 +55,7 @@ mod maintenance;
 mod member_identity;
 mod members_operated;
 mod membership;
+mod multiplexing;
 mod notifiers;
 mod operator;
 mod placement;

@@ -190,6 +190,9 @@ async fn strangers_gain_nothing_and_are_logged() {
         assert_eq!(reply.status, 400, "{path}: {}", reply.body);
         assert!(reply.body.contains("https://"), "{path}: {}", reply.body);
     }
+    let http2 = portolan_tests::Endpoint::new(first.address()).multiplexed();
+    let (status, body) = crate::multiplexing::get(&http2, "/read-all").await;
+    assert!(status == 400 && body.contains("https://"), "{body}");
     logs(first, "plain HTTP").await;
 
     // The members' protocol, without a certificate, and with the name of a member from another authority.

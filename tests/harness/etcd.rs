@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::ports::Port;
 use crate::process::Process;
 use crate::wait::eventually;
-use crate::wire::{Endpoint, grpc};
+use crate::wire::{Endpoint, http2::grpc_call};
 
 /// A group of three with etcd's defaults. Dropping it ends them and removes their data.
 #[derive(Debug)]
@@ -188,12 +188,19 @@ impl Etcd {
 
     /// A `PutRequest` of etcd's `rpc.proto`.
     pub fn write_request(key: &str, value: &str) -> Vec<u8> {
-        grpc::call("/etcdserverpb.KV/Put", &message(&[key, value]))
+        grpc_call("/etcdserverpb.KV/Put", &message(&[key, value]))
     }
 
     /// A `RangeRequest` for one key. It is linearizable by default.
     pub fn read_request(key: &str) -> Vec<u8> {
-        grpc::call("/etcdserverpb.KV/Range", &message(&[key]))
+        grpc_call("/etcdserverpb.KV/Range", &message(&[key]))
+    }
+
+    /// The call that watches the keys which begin with `prefix` and go on in ASCII.
+    pub fn watch_request(prefix: &str) -> Vec<u8> {
+        let create = message(&[prefix, &format!("{prefix}\u{7f}")]);
+        let create = str::from_utf8(&create).expect("a short prefix");
+        grpc_call("/etcdserverpb.Watch/Watch", &message(&[create]))
     }
 }
 

@@ -92,5 +92,6 @@ pub use switchboard::Switchboard;
 pub use two_sites::{Database, Site, TwoSites, Writers};
 pub use validator::Validators;
 pub use wait::{PATIENCE, eventually, eventually_within};
+pub use wire::http2::Replies;
 pub use wire::{Connection, Endpoint};
 pub use workload::{History, Workload};

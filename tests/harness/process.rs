@@ -117,12 +117,21 @@ impl Process {
 
     /// Resident memory in bytes.
     pub fn resident_bytes(&self) -> u64 {
+        self.memory("VmRSS:")
+    }
+
+    /// The part of its resident memory that no file backs.
+    pub fn anonymous_bytes(&self) -> u64 {
+        self.memory("RssAnon:")
+    }
+
+    fn memory(&self, label: &str) -> u64 {
         let status =
             fs::read_to_string(format!("/proc/{}/status", self.id())).expect("read status");
         let line = status
             .lines()
-            .find(|line| line.starts_with("VmRSS:"))
-            .expect("a VmRSS line");
+            .find(|line| line.starts_with(label))
+            .expect("a line with that label");
         let kib: u64 = line
             .split_whitespace()
             .nth(1)

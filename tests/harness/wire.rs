@@ -1,10 +1,10 @@
-//! The leanest connection that can load a server: HTTP/1.1, or gRPC.
+//! The leanest connection that can load a server: HTTP/1.1, HTTP/2, or gRPC.
 //!
 //! The benchmark shares two cores with the servers that it measures: CPU time that the client uses is
 //! missing for the servers. So requests are ready-made bytes, and a response is scanned for its status and
 //! its end only. Everything but load uses [`crate::Client`].
 
-pub(crate) mod grpc;
+pub(crate) mod http2;
 
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-use self::grpc::Channel;
+use self::http2::{Channel, Replies};
 use crate::tls::{secure, trust};
 
 /// Where a server listens, and how its clients are let in.
@@ -27,9 +27,16 @@ pub struct Endpoint {
     address: String,
     /// Whom to trust there; plain HTTP without it.
     tls: Option<Arc<ClientConfig>>,
-    /// The header with the token, if there is one.
-    authorization: String,
-    is_grpc: bool,
+    /// The value of the header with the token.
+    authorization: Option<String>,
+    dialect: Dialect,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Dialect {
+    Http1,
+    Http2,
+    Grpc,
 }
 
 impl Endpoint {
@@ -38,22 +45,34 @@ impl Endpoint {
         Self {
             address: address.into(),
             tls: None,
-            authorization: String::new(),
-            is_grpc: false,
+            authorization: None,
+            dialect: Dialect::Http1,
         }
     }
 
     /// gRPC in clear at `host:port`.
     pub(crate) fn grpc(address: impl Into<String>) -> Self {
         Self {
-            is_grpc: true,
+            dialect: Dialect::Grpc,
             ..Self::new(address)
         }
     }
 
+    /// HTTP/2 in place of HTTP/1.1.
+    #[must_use]
+    pub fn multiplexed(mut self) -> Self {
+        if self.dialect == Dialect::Http1 {
+            self.dialect = Dialect::Http2;
+        }
+        if let Some(config) = &mut self.tls {
+            Arc::make_mut(config).alpn_protocols = vec![b"h2".to_vec()];
+        }
+        self
+    }
+
     /// Whether all clients of a process share one connection.
     pub(crate) fn is_multiplexed(&self) -> bool {
-        self.is_grpc
+        self.dialect != Dialect::Http1
     }
 
     /// Speaks TLS, and trusts the authority in this directory. No connection resumes the session of an earlier one:
@@ -62,7 +81,7 @@ impl Endpoint {
     pub fn trusting(mut self, certificates: &Path) -> Self {
         let mut config = trust(certificates).expect("read the certificates to trust");
         config.resumption = Resumption::disabled();
-        if self.is_grpc {
+        if self.is_multiplexed() {
             config.alpn_protocols = vec![b"h2".to_vec()];
         }
         self.tls = Some(Arc::new(config));
@@ -72,17 +91,21 @@ impl Endpoint {
     /// Shows this token with every request.
     #[must_use]
     pub fn with_token(mut self, token: &str) -> Self {
-        self.authorization = format!("authorization: Bearer {token}\r\n");
+        self.authorization = Some(format!("Bearer {token}"));
         self
     }
 
     /// The bytes of a JSON request.
     pub fn request(&self, method: &str, path: &str, body: &str) -> Vec<u8> {
+        if self.is_multiplexed() {
+            return [method, "\n", path, "\n", body].concat().into_bytes();
+        }
+        let token = self.authorization.as_ref();
         format!(
             "{method} {path} HTTP/1.1\r\nhost: {}\r\n{}content-type: application/json\r\n\
              content-length: {}\r\n\r\n{body}",
             self.address,
-            self.authorization,
+            token.map_or_else(String::new, |it| format!("authorization: {it}\r\n")),
             body.len()
         )
         .into_bytes()
@@ -99,8 +122,8 @@ pub struct Connection {
 
 #[derive(Debug)]
 enum Protocol {
-    Http(Stream),
-    Grpc(Channel),
+    Http1(Stream),
+    Http2(Box<Channel>),
 }
 
 #[derive(Debug)]
@@ -121,9 +144,9 @@ impl Connection {
                 Stream::Tls(Box::new(secured.map_err(Error::other)?))
             }
         };
-        Ok(Self::new(match endpoint.is_grpc {
-            true => Protocol::Grpc(Channel::open(stream, endpoint).await?),
-            false => Protocol::Http(stream),
+        Ok(Self::new(match endpoint.is_multiplexed() {
+            true => Protocol::Http2(Channel::open(stream, endpoint).await?.into()),
+            false => Protocol::Http1(stream),
         }))
     }
 
@@ -132,7 +155,7 @@ impl Connection {
         let mut all: Vec<Self> = vec![];
         for _ in 0..clients {
             all.push(match all.first().map(|first| &first.protocol) {
-                Some(Protocol::Grpc(channel)) => Self::new(Protocol::Grpc(channel.clone())),
+                Some(Protocol::Http2(channel)) => Self::new(Protocol::Http2(channel.clone())),
                 _ => Self::open(endpoint).await?,
             });
         }
@@ -146,17 +169,22 @@ impl Connection {
         }
     }
 
+    /// Begins a call whose replies go on, on a multiplexed connection.
+    pub async fn stream(self, request: &[u8]) -> Result<Replies> {
+        match self.protocol {
+            Protocol::Http1(_) => Err(ErrorKind::Unsupported.into()),
+            Protocol::Http2(mut channel) => channel.send(request).await.map_err(Error::other),
+        }
+    }
+
     /// Sends a whole request and reads the whole response: its status and its body (as chunks, where
     /// the server sent chunks). The status of a gRPC call is 200 if it has succeeded, and 500 otherwise.
     pub async fn round_trip(&mut self, request: &[u8]) -> Result<(u16, &[u8])> {
         let buffer = &mut self.buffer;
         buffer.clear();
         match &mut self.protocol {
-            Protocol::Http(stream) => stream.round_trip(request, buffer).await,
-            Protocol::Grpc(channel) => {
-                let has_succeeded = channel.round_trip(request, buffer).await?;
-                Ok((if has_succeeded { 200 } else { 500 }, buffer))
-            }
+            Protocol::Http1(stream) => stream.round_trip(request, buffer).await,
+            Protocol::Http2(channel) => Ok((channel.round_trip(request, buffer).await?, buffer)),
         }
     }
 }

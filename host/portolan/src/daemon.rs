@@ -75,7 +75,7 @@ impl Daemon {
             address: config.listen,
             source,
         };
-        let listener = within(&store, TcpListener::bind(config.listen))
+        let listener = within(&store, async { portolan_api::listen(config.listen) })
             .await
             .map_err(listen)?;
         let address = listener.local_addr().map_err(listen)?;

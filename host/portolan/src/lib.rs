@@ -33,6 +33,7 @@ mod source;
 mod systemd;
 pub mod telemetry;
 
+pub use allocator::Allocator;
 pub use cli::Cli;
 pub use config::{Config, ConfigError};
 pub use daemon::{Daemon, DaemonError};

@@ -24,7 +24,7 @@ use prometheus::Registry;
 use serde_json::{Value, json};
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: portolan::Allocator = portolan::Allocator;
 
 fn main() -> ExitCode {
     let line = Vec::from_iter(env::args_os());

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use axum::extract::{FromRequest, Request};
 use axum::response::{IntoResponse, Response};
+use futures_util::TryFutureExt as _;
 use http::StatusCode;
 use portolan_text::{Kind, decode};
 use portolan_types::Objects;
@@ -57,31 +58,44 @@ impl<T: JsonSchema> Reply for Json<T> {
 }
 
 /// The request's body, at most `limit` bytes of it, as UTF-8 without a byte order mark.
-pub(crate) async fn read(request: Request, limit: usize) -> Result<Received, ApiError> {
-    let received = read_exactly(request, limit).await?;
+pub(crate) fn read(
+    request: Request,
+    limit: usize,
+) -> impl Future<Output = Result<Received, ApiError>> {
+    read_exactly(request, limit).map_ok(as_utf8)
+}
+
+fn as_utf8(received: Received) -> Received {
     // Plain JSON, which nearly all bodies are, begins with ASCII. It is not copied.
     if !matches!(*received, [0 | 0x80..=0xff, ..] | [_, 0, ..]) {
-        return Ok(received);
+        return received;
     }
     // What is not text stays as it is, and the parser says where it is wrong.
-    Ok(match decode(received.to_vec(), Kind::Json) {
+    match decode(received.to_vec(), Kind::Json) {
         Ok(text) => received.replaced_by(text.into()),
         Err(_) => received,
-    })
+    }
 }
 
 /// The same byte for byte, for a body that is not JSON.
-pub(crate) async fn read_exactly(mut request: Request, limit: usize) -> Result<Received, ApiError> {
+pub(crate) fn read_exactly(
+    mut request: Request,
+    limit: usize,
+) -> impl Future<Output = Result<Received, ApiError>> {
     let client = request.extensions_mut().remove::<Client>();
-    let began = Instant::now();
-    let received = receive(request.into_body(), limit, client.as_ref()).await?;
-    // Otherwise a client could hold the end of its body back until its token is revoked.
-    if let Some(supervisor) = client.and_then(|client| client.supervisor)
-        && began.elapsed() > SLOW
-    {
-        supervisor.confirm().await?;
+    let body = request.into_body();
+    async move {
+        let supervisor = client.as_ref().and_then(|it| it.supervisor.as_ref());
+        let supervised = supervisor.map(|supervisor| (supervisor, Instant::now()));
+        let received = receive(body, limit, client.as_ref()).await?;
+        // Otherwise a client could hold the end of its body back until its token is revoked.
+        if let Some((supervisor, began)) = supervised
+            && began.elapsed() > SLOW
+        {
+            Box::pin(supervisor.confirm()).await?;
+        }
+        Ok(received)
     }
-    Ok(received)
 }
 
 /// Parses a body. `expected` describes the body that the route takes, in words or by example, for the error

@@ -66,7 +66,7 @@ pub use hosts::{HostName, Hosts, NoHost};
 pub use http_metrics::HttpMetrics;
 pub use metrics::register_process;
 pub use router::{RouteMethod, router, routes};
-pub use serve::{Certificates, Security, StartupGate, serve};
+pub use serve::{Certificates, Security, StartupGate, listen, serve};
 pub use state::ApiState;
 use state::Shared;
 pub use v1::ContractSecret;

@@ -1,45 +1,53 @@
 //! The middleware of every route: it has the route's guard decide, limits the time, contains panics, counts,
 //! and tells the audit. Its errors have the route's own form.
 
-use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use axum::extract::Request;
-use axum::response::Response;
+use axum::handler::Handler;
+use axum::response::{IntoResponse as _, Response};
 use futures_util::FutureExt;
-use http::StatusCode;
-use tower::{Layer, Service};
+use http::{Method, StatusCode, header};
 use tracing::{Instrument as _, Span};
 
-use crate::ApiError;
+use crate::audited::Audited;
 use crate::form::Form;
-use crate::guard::{Admitted, Guard};
+use crate::guard::Guard;
 use crate::http_metrics::{HttpMetrics, RouteMetrics};
 use crate::permitted_body::hold;
+use crate::route::{Answer, AnyHandler};
+use crate::{ApiError, ApiState};
 
 /// The time limit of a handler: a last resort, so that no client waits for ever. It is longer than any wait
 /// within a handler (a change of the membership: 60 s).
 const HANDLER_TIME: Duration = Duration::from_secs(90);
 
-/// The middleware of one route. `Clone` is cheap.
+/// The middleware of one route, with its handlers. To axum it is one handler: each layer of services would cost every
+/// request several allocations. `Clone` is cheap.
 #[derive(Clone)]
 pub(crate) struct Middleware(Arc<Route>);
 
 struct Route {
     template: String,
+    /// None at paths that lead nowhere.
+    handlers: Vec<(Method, AnyHandler)>,
     guard: Guard,
     form: Form,
     metrics: RouteMetrics,
 }
 
 impl Middleware {
-    pub(crate) fn new(template: &str, guard: Guard, metrics: &HttpMetrics) -> Self {
+    pub(crate) fn new(
+        template: &str,
+        handlers: Vec<(Method, AnyHandler)>,
+        guard: Guard,
+        metrics: &HttpMetrics,
+    ) -> Self {
         Self(Arc::new(Route {
             template: template.to_owned(),
+            handlers,
             guard,
             form: Form::of(template),
             metrics: metrics.route(template),
@@ -48,6 +56,49 @@ impl Middleware {
 }
 
 impl Route {
+    /// Calls the handler of the request's method.
+    fn dispatch(&self, request: Request, state: Arc<ApiState>) -> Answer {
+        let asked = match *request.method() {
+            Method::HEAD => &Method::GET,
+            _ => request.method(),
+        };
+        match self.handlers.iter().find(|(method, _)| method == asked) {
+            Some((_, handler)) => handler(request, state),
+            None => Box::pin(std::future::ready(self.without_handler(&request))),
+        }
+    }
+
+    fn without_handler(&self, request: &Request) -> Response {
+        let (method, path) = (request.method(), request.uri().path());
+        if self.handlers.is_empty() {
+            return ApiError::not_found(format!("there is nothing at {method} {path}"))
+                .into_response();
+        }
+        let allowed = self.handlers.iter().map(|(method, _)| match *method {
+            Method::GET => "GET,HEAD",
+            _ => method.as_str(),
+        });
+        let text = format!(
+            "{path} does not support {method}; the Allow header lists the methods that it supports"
+        );
+        let error = ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", text);
+        ([(header::ALLOW, Vec::from_iter(allowed).join(","))], error).into_response()
+    }
+
+    /// Tells the audit and the metrics how a request has ended.
+    fn close(
+        &self,
+        answer: Result<Response, ApiError>,
+        record: Option<Audited>,
+        (method, began): (Method, Instant),
+    ) -> Response {
+        let response = answer.unwrap_or_else(|error| self.form.respond(error));
+        self.guard.close(record, &response);
+        self.metrics
+            .record(&method, response.status(), began.elapsed());
+        response
+    }
+
     /// The span of a request that was let in. Probes and scrapes would only fill the collector.
     fn span(&self, request: &Request) -> Span {
         if !self.guard.is_traced() {
@@ -68,80 +119,40 @@ impl Route {
     }
 }
 
-impl<S> Layer<S> for Middleware {
-    type Service = MiddlewareService<S>;
+impl Handler<Middleware, Arc<ApiState>> for Middleware {
+    type Future = Answer;
 
-    fn layer(&self, inner: S) -> MiddlewareService<S> {
-        MiddlewareService {
-            middleware: self.clone(),
-            inner,
-        }
-    }
-}
-
-#[derive(Clone)]
-pub(crate) struct MiddlewareService<S> {
-    middleware: Middleware,
-    inner: S,
-}
-
-impl<S> Service<Request> for MiddlewareService<S>
-where
-    S: Service<Request, Response = Response, Error = Infallible>,
-    S::Future: Send + 'static,
-{
-    type Response = Response;
-    type Error = Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;
-
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, mut request: Request) -> Self::Future {
-        let began = Instant::now();
-        let route = Arc::clone(&self.middleware.0);
-        let method = request.method().clone();
-        let entered = route.guard.admit(&mut request);
-        let span = entered
-            .as_ref()
-            .map_or(Span::none(), |_| route.span(&request));
-        let running = entered.map(|entered| (entered, self.inner.call(request)));
-        Box::pin(async move {
-            let (answer, record) = match running {
-                Ok((entered, handler)) => {
-                    let Admitted {
-                        permit,
-                        identity,
-                        supervisor,
-                    } = entered;
-                    let handler = async {
-                        let Ok(response) = match &supervisor {
-                            Some(supervisor) => supervisor.run(handler).await?,
-                            None => handler.await,
-                        };
-                        Ok(response)
-                    };
-                    let answer = contained(handler).instrument(span.clone()).await;
-                    let route = Arc::clone(&route);
-                    let is_admitted = move || route.guard.still_admits(&identity);
-                    let held = answer.and_then(|answer| hold(answer, permit, is_admitted));
-                    (held, supervisor.and_then(|it| it.finish()))
-                }
-                Err(refused) => {
+    fn call(self, mut request: Request, state: Arc<ApiState>) -> Answer {
+        let (Self(route), asked) = (self, (request.method().clone(), Instant::now()));
+        let admitted = match route.guard.admit(&mut request) {
+            Ok(admitted) => admitted,
+            Err(refused) => {
+                return Box::pin(async move {
                     let (error, record) = route.guard.settle(*refused).await;
-                    (Err(error), record)
-                }
+                    route.close(Err(error), record, asked)
+                });
+            }
+        };
+        let span = route.span(&request);
+        let handler = route.dispatch(request, state);
+        Box::pin(async move {
+            let handler = match &admitted.supervisor {
+                // Boxed, because every read has room for this future.
+                Some(supervisor) => Box::pin(supervisor.run(handler)).left_future(),
+                None => handler.map(Ok).right_future(),
             };
-            let response = answer.unwrap_or_else(|error| route.form.respond(error));
-            route.guard.close(record, &response);
-            let (status, took) = (response.status(), began.elapsed());
-            route.metrics.record(&method, status, took);
+            let answer = contained(handler).instrument(span.clone()).await;
+            let (checking, identity) = (Arc::clone(&route), admitted.identity);
+            let is_admitted = move || checking.guard.still_admits(&identity);
+            let held = answer.and_then(|answer| hold(answer, admitted.permit, is_admitted));
+            let record = admitted.supervisor.and_then(|it| it.finish());
+            let response = route.close(held, record, asked);
+            let status = response.status();
             span.record("http.response.status_code", i64::from(status.as_u16()));
             if status.is_server_error() {
                 portolan_trace::fail(&span);
             }
-            Ok(response)
+            response
         })
     }
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::handler::Handler;
 use axum::response::Response;
-use axum::routing::MethodRouter;
 use futures_util::future::BoxFuture;
 use http::Method;
 use portolan_access::{Scope, Verb};
@@ -19,7 +18,7 @@ use crate::openapi::{Endpoint, Operation, Signature};
 pub(crate) struct Route {
     pub(crate) template: String,
     pub(crate) scope: Scope,
-    pub(crate) methods: MethodRouter<Arc<ApiState>>,
+    pub(crate) handlers: Vec<(Method, AnyHandler)>,
     /// In the order in which they were added.
     pub(crate) endpoints: Vec<Endpoint>,
     /// Whether the query selects a zone: `?zone=example.com`.
@@ -46,7 +45,7 @@ pub(crate) fn route(template: impl Into<String>, scope: Scope) -> Route {
     Route {
         template: template.into(),
         scope,
-        methods: MethodRouter::new(),
+        handlers: Vec::new(),
         endpoints: Vec::new(),
         has_zone_query: false,
         handler_decides: &[],
@@ -114,20 +113,11 @@ impl Route {
     }
 }
 
-type Answer = BoxFuture<'static, Response>;
+pub(crate) type Answer = BoxFuture<'static, Response>;
 
 /// A handler without its type. Otherwise axum's services are compiled for each handler, which takes longer than all
 /// else in this crate.
-#[derive(Clone)]
-struct AnyHandler(Arc<dyn Fn(Request, Arc<ApiState>) -> Answer + Send + Sync>);
-
-impl Handler<AnyHandler, Arc<ApiState>> for AnyHandler {
-    type Future = Answer;
-
-    fn call(self, request: Request, state: Arc<ApiState>) -> Answer {
-        self.0(request, state)
-    }
-}
+pub(crate) type AnyHandler = Box<dyn Fn(Request, Arc<ApiState>) -> Answer + Send + Sync>;
 
 macro_rules! methods {
     ($($name:ident: $method:ident $verb:ident),*) => {
@@ -137,7 +127,7 @@ macro_rules! methods {
                 H: Handler<T, Arc<ApiState>, Future = Answer> + Signature<A>,
             {
                 let call = move |request, state| handler.clone().call(request, state);
-                self.methods = self.methods.$name(AnyHandler(Arc::new(call)));
+                self.handlers.push((Method::$method, Box::new(call)));
                 self.endpoints.push(Endpoint {
                     method: Method::$method,
                     verb: Verb::$verb,

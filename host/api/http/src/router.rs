@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::routing::any;
-use http::{Method, StatusCode, Uri};
+use http::Method;
 use portolan_access::{Scope, Verb};
 
+use crate::ApiState;
 use crate::guard::Guard;
 use crate::middleware::Middleware;
 use crate::route::Route;
 use crate::routes::table;
-use crate::{ApiError, ApiState};
 
 /// One method of one route.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,25 +49,10 @@ pub fn router(state: Arc<ApiState>) -> Router {
     let mut router = Router::new();
     for route in all() {
         let guard = Guard::new(&state, &route);
-        let middleware = Middleware::new(&route.template, guard, &state.http);
-        let handlers = route.methods.fallback(wrong_method);
-        router = router.route(&route.template, handlers.layer(middleware));
+        let middleware = Middleware::new(&route.template, route.handlers, guard, &state.http);
+        router = router.route(&route.template, any(middleware));
     }
     // All other paths count as one route.
-    let middleware = Middleware::new("unknown", Guard::public(&state), &state.http);
-    router
-        .fallback_service(any(no_such_route).layer(middleware).with_state(()))
-        .with_state(state)
-}
-
-async fn wrong_method(method: Method, uri: Uri) -> ApiError {
-    let path = uri.path();
-    let text = format!(
-        "{path} does not support {method}; the Allow header lists the methods that it supports"
-    );
-    ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", text)
-}
-
-async fn no_such_route(method: Method, uri: Uri) -> ApiError {
-    ApiError::not_found(format!("there is nothing at {method} {}", uri.path()))
+    let nowhere = Middleware::new("unknown", Vec::new(), Guard::public(&state), &state.http);
+    router.fallback(nowhere).with_state(state)
 }

@@ -1,32 +1,35 @@
 //! The server: accepts connections, speaks TLS or plain HTTP with them, and on shutdown finishes running
 //! requests.
 //!
-//! The first byte of a connection tells TLS from HTTP. Plain HTTP is only served where nobody else can listen.
+//! The first bytes of a connection tell TLS, HTTP/1 and HTTP/2 apart. Plain HTTP is only served where nobody else can
+//! listen.
 
 mod exchange;
 mod gate;
+mod multiplex;
 mod overlong;
 
 use std::convert::Infallible;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::response::IntoResponse;
-use http::{HeaderValue, Request, StatusCode, header};
+use http::{Request, StatusCode};
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use portolan_consensus::{RefusalLog, TLS_REQUIRED};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 pub use self::gate::StartupGate;
+use self::multiplex::{Multiplexer, Unvectored};
 use self::overlong::GuardedStream;
 use crate::ApiError;
 use crate::connection::Connection;
@@ -34,7 +37,7 @@ pub use portolan_listener::Certificates;
 use portolan_listener::Slot;
 use portolan_listener::Slots;
 use portolan_listener::handshake::{
-    Caller, HandshakeError, NetworkLimiter, common_name, is_http2, shake,
+    Caller, HandshakeError, NetworkLimiter, Opening, common_name, is_http2, shake,
 };
 
 /// How long running requests may take to finish once the daemon shuts down.
@@ -48,11 +51,8 @@ const HEAD_TIME: Duration = Duration::from_secs(120);
 /// How long a caller may take to begin, and to finish, a TLS handshake.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(10);
 
-/// The type of the first record of a TLS connection.
-const TLS_HANDSHAKE: u8 = 0x16;
-
 /// The most requests at a time on one HTTP/2 connection, and the longest head of one, in bytes.
-const HTTP2_STREAMS: u32 = 128;
+const HTTP2_STREAMS: u32 = 512;
 const HTTP2_HEAD: u32 = 64 << 10;
 
 /// The pause between two attempts to accept when the process is out of file descriptors.
@@ -83,6 +83,18 @@ impl Security {
             strangers: Arc::default(),
         }
     }
+}
+
+/// Binds a listener. With the usual backlog of 128, some of a pool's connections would wait a second for their next try.
+pub fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+    const BACKLOG: u32 = 4_096;
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4(),
+        SocketAddr::V6(_) => TcpSocket::new_v6(),
+    }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }
 
 /// Serves until `shutdown` ends, then stops accepting, closes idle connections, and gives running requests up
@@ -184,10 +196,12 @@ impl Server {
         };
         match greeting {
             None => {}
-            Some(Protocol::Plain(stream)) if self.security.is_open => {
-                self.answer(stream, reached, false).await;
+            Some(Protocol::Plain { stream, is_http2 }) if self.security.is_open => {
+                self.answer(stream, reached, is_http2).await;
             }
-            Some(Protocol::Plain(stream)) => self.ask_for_tls(stream, reached).await,
+            Some(Protocol::Plain { stream, is_http2 }) => {
+                self.ask_for_tls(stream, reached, is_http2).await
+            }
             Some(Protocol::Tls(caller)) => self.answer_over_tls(*caller, reached).await,
         }
     }
@@ -203,12 +217,10 @@ impl Server {
             return None;
         }
         let within = if is_open { HEAD_TIME } else { HANDSHAKE_TIME };
-        let mut first = [0];
-        let read = timeout(within, stream.peek(&mut first)).await;
-        match read {
-            Ok(Ok(1)) if first == [TLS_HANDSHAKE] => {}
-            Ok(Ok(1)) => return Some(Protocol::Plain(stream)),
-            _ => return None,
+        let opening = timeout(within, Opening::of(&stream)).await.ok()??;
+        if opening != Opening::Tls {
+            let is_http2 = opening == Opening::Http2;
+            return Some(Protocol::Plain { stream, is_http2 });
         }
         let shaken = shake(stream, &self.security.certificates);
         match timeout(HANDSHAKE_TIME, shaken).await {
@@ -267,16 +279,18 @@ impl Server {
         let (gate, slot) = (self.gate.clone(), Arc::clone(&self.slot));
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(reached.clone());
-            gate.clone().pass(request, Arc::clone(&slot))
+            gate.pass(request, Arc::clone(&slot))
         });
         if is_http2 {
-            let connection = http2::Builder::new(TokioExecutor::new())
+            let requests = Multiplexer::default();
+            let connection = http2::Builder::new(requests.clone())
                 .timer(TokioTimer::new())
                 .keep_alive_interval(HEAD_TIME)
                 .max_concurrent_streams(HTTP2_STREAMS)
                 .max_header_list_size(HTTP2_HEAD)
-                .serve_connection(TokioIo::new(io), service);
-            self.finish(connection, |it| it.graceful_shutdown()).await;
+                .serve_connection(TokioIo::new(Unvectored(io)), service);
+            let connection = self.finish(connection, |it| it.graceful_shutdown());
+            requests.drive(connection).await;
         } else {
             let (io, mut returned) = GuardedStream::new(io, &self.slot);
             let connection = http1::Builder::new()
@@ -292,7 +306,7 @@ impl Server {
     }
 
     /// Tells a client that speaks plain HTTP what this port expects.
-    async fn ask_for_tls(&self, stream: TcpStream, reached: Connection) {
+    async fn ask_for_tls(&self, stream: TcpStream, reached: Connection, is_http2: bool) {
         let strangers = &self.security.strangers;
         strangers.refused(reached.remote, "plain HTTP, where this member speaks TLS");
         let service = service_fn(|_: Request<Incoming>| async {
@@ -301,11 +315,17 @@ impl Server {
                 TLS_REQUIRED,
                 "this port speaks TLS: use https:// in place of http://",
             );
-            let mut response = error.into_response();
-            let close = HeaderValue::from_static("close");
-            response.headers_mut().insert(header::CONNECTION, close);
-            Ok::<_, Infallible>(response)
+            Ok::<_, Infallible>(error.into_response())
         });
+        if is_http2 {
+            let requests = Multiplexer::default();
+            let connection = http2::Builder::new(requests.clone())
+                .max_header_list_size(HTTP2_HEAD)
+                .serve_connection(TokioIo::new(stream), service);
+            let connection = self.finish(connection, |it| it.graceful_shutdown());
+            let _ = timeout(HANDSHAKE_TIME, requests.drive(connection)).await;
+            return;
+        }
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(HANDSHAKE_TIME)
@@ -336,6 +356,6 @@ impl Server {
 
 /// What a caller speaks.
 enum Protocol {
-    Plain(TcpStream),
+    Plain { stream: TcpStream, is_http2: bool },
     Tls(Box<Caller>),
 }

@@ -5,12 +5,13 @@
 //! server drains what a handler leaves unread, in the background and for a limited time.
 
 use std::ops::Deref;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
+use futures_util::future::poll_immediate;
 use http::{Request, StatusCode, header};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
@@ -74,7 +75,12 @@ pub(crate) async fn receive(
     if body.size_hint().lower() > limit as u64 {
         return Err(too_large(limit));
     }
-    match timeout(ARRIVES_WITHIN, collect(body, limit, client)).await {
+    let mut collecting = pin!(collect(body, limit, client));
+    // Most bodies have come with their head, and need no timer.
+    if let Some(received) = poll_immediate(&mut collecting).await {
+        return received;
+    }
+    match timeout(ARRIVES_WITHIN, collecting).await {
         Ok(received) => received,
         Err(_) => Err(ApiError::new(
             StatusCode::REQUEST_TIMEOUT,
@@ -97,7 +103,7 @@ async fn collect(
     let told = body.size_hint().exact();
     let told = told.and_then(|length| usize::try_from(length).ok());
     let mut room = match told {
-        Some(length) if length > SMALL => Some(room_for(length, client).await?),
+        Some(length) if length > SMALL => Some(Box::pin(room_for(length, client)).await?),
         _ => None,
     };
     let mut bytes = Bytes::new();
@@ -111,7 +117,7 @@ async fn collect(
             return Err(too_large(limit));
         }
         if length > SMALL && room.is_none() {
-            room = Some(room_for(limit, client).await?);
+            room = Some(Box::pin(room_for(limit, client)).await?);
         }
         // Most bodies come in one piece, which needs no copy.
         if bytes.is_empty() && more.is_empty() {

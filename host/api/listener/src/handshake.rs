@@ -5,6 +5,7 @@ use std::collections::hash_map::Entry;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_tls::{CertificateInfo, MEMBER_ALPN};
@@ -14,6 +15,36 @@ use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::certificates::Certificates;
+
+/// What a connection begins with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Opening {
+    /// A handshake record.
+    Tls,
+    /// The preface of HTTP/2 with prior knowledge (RFC 9113, 3.3).
+    Http2,
+    /// Anything else.
+    Http1,
+}
+
+impl Opening {
+    /// Looks at the first bytes, and leaves them in the stream. None if it ends before.
+    pub async fn of(stream: &TcpStream) -> Option<Self> {
+        /// Nothing signals more bytes while some are unread.
+        const LOOKS_AGAIN: Duration = Duration::from_millis(50);
+        let mut first = [0; 3];
+        loop {
+            let length = stream.peek(&mut first).await.ok()?;
+            match &first[..length] {
+                [] => return None,
+                [0x16, ..] => return Some(Self::Tls),
+                b"PRI" => return Some(Self::Http2),
+                b"P" | b"PR" => tokio::time::sleep(LOOKS_AGAIN).await,
+                _ => return Some(Self::Http1),
+            }
+        }
+    }
+}
 
 /// A connection after its handshake.
 pub enum Caller {

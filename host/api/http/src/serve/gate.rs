@@ -6,6 +6,8 @@ use std::sync::{Arc, OnceLock};
 use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use futures_util::future::{BoxFuture, ok};
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use http::{Request, StatusCode};
 use hyper::body::Incoming;
 use portolan_consensus::{Member, PEER_PATH};
@@ -54,40 +56,53 @@ impl StartupGate {
         self.0.member.get()
     }
 
-    /// Answers a request, and keeps its connection busy meanwhile.
-    pub(super) async fn pass(
-        self,
+    /// Answers a request, and keeps its connection busy meanwhile. It is no `async fn`, whose future would have room
+    /// for several copies of the request.
+    pub(super) fn pass(
+        &self,
         request: Request<Incoming>,
         slot: Arc<Slot>,
-    ) -> Result<Response, Infallible> {
-        let (mut request, _answered) = Upload::of(request);
+    ) -> impl Future<Output = Result<Response, Infallible>> + use<> {
+        let (mut request, answered) = Upload::of(request);
         let form = Form::of(request.uri().path());
-        let answer = async {
-            let exchange = Exchange::begin(slot, &mut request)?;
-            let Ok(response) = self.route(request).await;
-            exchange.end(response)
+        let (exchange, answer) = match Exchange::begin(slot, &mut request) {
+            Ok(exchange) => (Some(exchange), self.route(request, form)),
+            Err(error) => (None, ok(form.respond(error)).boxed()),
         };
-        Ok(answer.await.unwrap_or_else(|error| form.respond(error)))
+        answer.map_ok(move |response| {
+            drop(answered);
+            let Some(exchange) = exchange else {
+                return response;
+            };
+            exchange
+                .end(response)
+                .unwrap_or_else(|error| form.respond(error))
+        })
     }
 
-    async fn route(self, request: Request<Body>) -> Result<Response, Infallible> {
+    fn route(
+        &self,
+        request: Request<Body>,
+        form: Form,
+    ) -> BoxFuture<'static, Result<Response, Infallible>> {
         match self.0.router.get() {
             Some((router, _)) if is_quick(request.uri().path()) => {
-                router.clone().call(request).await
+                router.clone().call(request).boxed()
             }
             Some((router, runtime)) => {
-                let form = Form::of(request.uri().path());
                 let task = AbortOnDropHandle::new(runtime.spawn(router.clone().oneshot(request)));
-                task.await.unwrap_or_else(|_| Ok(form.respond(panicked())))
+                task.unwrap_or_else(move |_| Ok(form.respond(panicked())))
+                    .boxed()
             }
             None if request.uri().path() == "/healthz" => {
-                Ok(health::healthz().await.into_response())
+                health::healthz().map(|it| Ok(it.into_response())).boxed()
             }
-            None => Ok(Form::of(request.uri().path()).respond(ApiError::new(
+            None => ok(form.respond(ApiError::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "starting",
                 "the daemon is starting and loads its data; try again in a moment",
-            ))),
+            )))
+            .boxed(),
         }
     }
 }

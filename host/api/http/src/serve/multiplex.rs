@@ -1,0 +1,93 @@
+//! HTTP/2 in turns of some dozen requests.
+//!
+//! With a task for each request, the connection wakes after each answer, and sends it alone. So the requests of a
+//! connection run in its own task: all that are ready answer, and then it writes once.
+//!
+//! If all that have arrived began at once, the client, this member and the followers would work one after the other. So
+//! a turn begins only some, and their round of Raft runs beside the next turns.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use hyper::rt::Executor;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::{unconstrained, yield_now};
+
+use super::HTTP2_STREAMS;
+
+/// How many requests a turn begins.
+const TURN: usize = 32;
+
+/// The requests that have arrived on one connection, and have not begun.
+#[derive(Clone, Default)]
+pub(super) struct Multiplexer(Arc<Mutex<VecDeque<BoxFuture<'static, ()>>>>);
+
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Multiplexer {
+    fn execute(&self, request: F) {
+        self.0.lock().push_back(Box::pin(request));
+    }
+}
+
+impl Multiplexer {
+    /// Drives a connection and its requests. They end with it.
+    pub(super) async fn drive(self, connection: impl Future<Output = ()>) {
+        let (mut connection, mut running) = (pin!(connection), FuturesUnordered::new());
+        poll_fn(|cx| {
+            {
+                let mut arrived = self.0.lock();
+                // A client that resets its streams can send more than their limit. Those must not pile up.
+                let excess = arrived.len().saturating_sub(HTTP2_STREAMS as usize);
+                let begun = arrived.len().min(TURN + excess);
+                running.extend(arrived.drain(..begun));
+            }
+            // With Tokio's budget, the requests beyond it would be polled in vain.
+            while let Poll::Ready(Some(())) = unconstrained(running.next()).poll_unpin(cx) {}
+            let ended = connection.as_mut().poll(cx);
+            if !self.0.lock().is_empty() {
+                // Asks for the next turn, after the other tasks of this thread.
+                let _ = pin!(yield_now()).poll(cx);
+            }
+            ended
+        })
+        .await;
+    }
+}
+
+/// A stream without vectored writes. With them, `h2` makes a system call for each body of 256 bytes or more.
+pub(super) struct Unvectored<S>(pub(super) S);
+
+impl<S: AsyncRead + Unpin> AsyncRead for Unvectored<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(cx, buffer)
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Unvectored<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}
