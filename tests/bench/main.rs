@@ -2,12 +2,12 @@
 //!
 //! Both groups run side by side on loopback and on the same disk, hold the same keys, and take the
 //! same operations, sent to the leader by the same load generator, in alternating turns. Each gets them as its own
-//! clients send them: Portolan as JSON over HTTP/1.1, with a connection for each client, and etcd over gRPC, with
-//! one connection for all. The printed values are medians over the rounds.
+//! clients send them: etcd over gRPC, with one connection for all, and Portolan as JSON, both over HTTP/2 in the same way
+//! and over HTTP/1.1 with a connection for each client. The printed values are medians over the rounds.
 //!
 //! Beside that: what TLS and tokens cost, how many nodes of sharded clusters one core probes in a second, how
 //! DNS steering does with many zones and with a large one, how fast it moves a line, how many requests its
-//! providers make of their services, and how many DNS queries the embedded server answers beside BIND, Knot and
+//! providers make of their services, and how many DNS queries the embedded server answers beside BIND, gdnsd, Knot and
 //! PowerDNS, and what plugins and watchers cost.
 //! `--operations steer` measures one of them alone.
 
@@ -25,10 +25,12 @@ mod failover;
 mod growth;
 mod idle;
 mod isps;
+mod joining;
 mod large;
 mod line_data;
 mod masters;
 mod moves;
+mod name_servers;
 mod pauses;
 mod plugin_calls;
 mod plugins;
@@ -141,6 +143,7 @@ impl Arguments {
         let has_workloads = self.workloads().next().is_some();
         (has_workloads && self.systems.contains(&Name::Etcd))
             || self.operations.contains(&Operation::Secure)
+            || self.operations.contains(&Operation::Watch)
     }
 }
 
@@ -220,8 +223,9 @@ async fn main() {
         None
     };
 
+    let mut others = vec![];
     let watch = if arguments.operations.contains(&Operation::Watch) {
-        watch::measure(&directory, &arguments).await
+        watch::measure(&directory, &arguments, &mut others).await
     } else {
         vec![]
     };
@@ -232,7 +236,6 @@ async fn main() {
         None
     };
 
-    let mut others = vec![];
     if arguments.operations.contains(&Operation::Query) {
         others.push(signed::measure(&directory).await);
     }
@@ -281,6 +284,7 @@ async fn main() {
         memory.push(Memory {
             system: system.name(),
             loaded: system.resident_bytes(),
+            loaded_anonymous: system.anonymous_bytes(),
             after: 0,
         });
     }
@@ -298,12 +302,13 @@ async fn main() {
 
     let restart = match systems.pop() {
         Some(System::Portolan(cluster)) if arguments.restart_keys > 0 => {
+            drop(systems);
             progress(&format!(
                 "restarting a member with {} keys",
                 arguments.restart_keys
             ));
             let missing = arguments.keys..arguments.restart_keys.max(arguments.keys);
-            Some(restart::measure(cluster, missing).await)
+            Some(restart::measure(cluster, missing, &mut others).await)
         }
         _ => None,
     };

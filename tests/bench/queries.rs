@@ -1,7 +1,7 @@
-//! DNS queries per second, as `dnsperf` counts them: the embedded server beside BIND, Knot and PowerDNS.
+//! DNS queries per second, as `dnsperf` counts them: the embedded server beside BIND, gdnsd, Knot and PowerDNS.
 //!
-//! All of them serve the same zone, with one thread each where that can be set. They are queried in turns,
-//! so that other load on the machine affects all of them alike.
+//! All of them serve the same zone, gdnsd and Knot both with one thread and with one for each core. They are
+//! queried in turns, so that other load on the machine affects all of them alike.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,9 +14,10 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::median;
+use crate::name_servers::{Zones, cores};
 use crate::steal::undisturbed;
 
-/// The zone that the harness gives BIND and Knot.
+/// The zone that the harness gives BIND.
 pub(crate) const ZONE: &str = "example.com";
 pub(crate) const NAMES: usize = 500;
 pub(crate) const ROUNDS: usize = 5;
@@ -37,12 +38,16 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Queries> {
     let _ = fs::remove_dir_all(&home);
     fs::create_dir_all(&home).expect("create the daemon's home");
     let daemon = embedded(&home, &[ZONE.to_owned()], NAMES).await;
-    let (bind, knot) = (NameServer::bind().await, NameServer::knot().await);
-    for server in [&bind, &knot] {
-        let add = |number| format!("update add host-{number}.{ZONE}. 300 A {}", address(number));
-        let updates: Vec<String> = (0..NAMES).map(add).collect();
-        server.nsupdate("default", &updates.join("\n"));
-    }
+    let zones = Zones {
+        below: &home,
+        names: &[ZONE.to_owned()],
+        hosts: NAMES,
+    };
+    let knots = [zones.at_knot(1).await, zones.at_knot(cores()).await];
+    let gdnsds = [zones.at_gdnsd(1).await, zones.at_gdnsd(cores()).await];
+    let bind = NameServer::bind().await;
+    let add = |number| format!("update add host-{number}.{ZONE}. 300 A {}", address(number));
+    bind.nsupdate("default", &Vec::from_iter((0..NAMES).map(add)).join("\n"));
     let powerdns = PowerDns::start(ZONE).await;
     for number in 0..NAMES {
         let (name, address) = (format!("host-{number}.{ZONE}"), address(number));
@@ -55,7 +60,10 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Queries> {
     let servers = [
         ("portolan", daemon.dns_address()),
         ("BIND", bind.itself()),
-        ("Knot", knot.itself()),
+        ("Knot, one thread", knots[0].address()),
+        ("Knot, all cores", knots[1].address()),
+        ("gdnsd, one thread", gdnsds[0].address()),
+        ("gdnsd, all cores", gdnsds[1].address()),
         ("PowerDNS", powerdns.dns_address()),
     ];
     let mut measured: BTreeMap<&str, Vec<f64>> = BTreeMap::new();

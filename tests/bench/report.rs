@@ -15,7 +15,7 @@ use crate::restart::Restart;
 use crate::rounds::{Numbers, Row};
 use crate::secure::Secure;
 use crate::steer::Steer;
-use crate::targets::{PROBES, judge, rate_goal};
+use crate::targets::{PROBES, judge};
 use crate::vendors::{Effort, Manners};
 use crate::verdict::{Verdict, table};
 use crate::watch::{self, Watched};
@@ -28,6 +28,8 @@ pub(crate) struct Memory {
     pub(crate) system: &'static str,
     /// Bytes right after the keys were loaded.
     pub(crate) loaded: u64,
+    /// Those of them that no file backs: not the program, and no mapped database.
+    pub(crate) loaded_anonymous: u64,
     /// Bytes after all rounds.
     pub(crate) after: u64,
 }
@@ -77,12 +79,14 @@ impl Report {
         for Memory {
             system,
             loaded,
+            loaded_anonymous,
             after,
         } in &self.memory
         {
-            let (loaded, after) = (*loaded as f64 / MEBIBYTE, *after as f64 / MEBIBYTE);
+            let [loaded, anonymous, after] =
+                [loaded, loaded_anonymous, after].map(|it| *it as f64 / MEBIBYTE);
             println!(
-                "memory of three members, {system}: {loaded:.0} MiB with {} keys, \
+                "memory of three members, {system}: {loaded:.0} MiB with {} keys ({anonymous:.0} anonymous), \
                  {after:.0} MiB after all rounds",
                 self.keys
             );
@@ -136,12 +140,6 @@ impl Report {
             );
             for numbers in &row.systems {
                 print!("   {} {:<30}", numbers.system, rate(numbers));
-            }
-            if let [etcd, portolan] = &row.systems[..] {
-                print!("   × {:.2}", portolan.per_second / etcd.per_second);
-                if let Some(goal) = rate_goal(row.operation, row.clients) {
-                    print!(" (goal {goal})");
-                }
             }
             println!();
         }
@@ -258,7 +256,7 @@ fn print_queries(queries: &[Queries]) {
     for other in others {
         let ratio = ours.per_second / other.per_second;
         println!(
-            "  {:<10} {:.0}   × {ratio:.2}",
+            "  {:<24} {:.0}   × {ratio:.2}",
             other.server, other.per_second
         );
     }

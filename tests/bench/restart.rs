@@ -7,8 +7,9 @@ use portolan_tests::Cluster;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use crate::SETTLE;
 use crate::system::System;
+use crate::verdict::Verdict;
+use crate::{SETTLE, joining};
 
 /// More often than [`portolan_tests::eventually`] looks.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
@@ -25,7 +26,11 @@ pub(crate) struct Restart {
     pub(crate) resident_bytes: u64,
 }
 
-pub(crate) async fn measure(cluster: Cluster, missing_keys: Range<u64>) -> Restart {
+pub(crate) async fn measure(
+    cluster: Cluster,
+    missing_keys: Range<u64>,
+    verdicts: &mut Vec<Verdict>,
+) -> Restart {
     let keys = missing_keys.end;
     let system = System::Portolan(cluster);
     system.load(missing_keys).await;
@@ -49,6 +54,7 @@ pub(crate) async fn measure(cluster: Cluster, missing_keys: Range<u64>) -> Resta
         .iter()
         .map(|member| member.running().resident_bytes())
         .sum();
+    verdicts.push(joining::measure(cluster, keys).await);
     Restart {
         keys,
         stopped_ms,

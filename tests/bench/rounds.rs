@@ -9,7 +9,7 @@ use crate::steal::undisturbed;
 use crate::system::{Operation, System};
 use crate::{Arguments, median, progress};
 
-const WARM_UP: Duration = Duration::from_secs(1);
+const WARM_UP: Duration = Duration::from_millis(500);
 
 /// Between two turns, so that one group's background work does not fall into the other's turn.
 pub(crate) const PAUSE: Duration = Duration::from_millis(1_500);
@@ -45,7 +45,29 @@ pub(crate) struct Numbers {
     pub(crate) cpu_rounds: Vec<f64>,
 }
 
+/// A system, and how its clients connect.
+pub(crate) enum Contender<'a> {
+    /// As most of them do.
+    Usual(&'a System),
+    /// Over HTTP/2, with one connection for all.
+    Multiplexed(&'a System),
+}
+
+impl Contender<'_> {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Usual(system) => system.name(),
+            Self::Multiplexed(_) => "portolan, HTTP/2",
+        }
+    }
+}
+
 pub(crate) async fn run(systems: &[System], arguments: &Arguments) -> Vec<Row> {
+    let ours = systems
+        .iter()
+        .filter(|it| matches!(it, System::Portolan(_)));
+    let usual = systems.iter().map(Contender::Usual);
+    let systems = &Vec::from_iter(usual.chain(ours.map(Contender::Multiplexed)));
     let mut rows = vec![];
     for operation in arguments.workloads() {
         for &clients in &arguments.clients {
@@ -57,7 +79,7 @@ pub(crate) async fn run(systems: &[System], arguments: &Arguments) -> Vec<Row> {
 
 /// One workload for all systems.
 pub(crate) async fn in_turns(
-    systems: &[System],
+    systems: &[Contender<'_>],
     operation: Operation,
     clients: usize,
     arguments: &Arguments,
@@ -85,12 +107,16 @@ pub(crate) async fn in_turns(
 }
 
 async fn one(
-    system: &System,
+    contender: &Contender<'_>,
     operation: Operation,
     clients: usize,
     arguments: &Arguments,
 ) -> Measured {
-    let leader = system.endpoint(system.leader().await);
+    let (Contender::Usual(system) | Contender::Multiplexed(system)) = contender;
+    let mut leader = system.endpoint(system.leader().await);
+    if let Contender::Multiplexed(_) = contender {
+        leader = leader.multiplexed();
+    }
     let make = system.requests(operation, &leader);
     let keys = arguments.keys;
     let load = Load::new(&leader, clients, move |rng| make(rng.below(keys)));

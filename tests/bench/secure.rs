@@ -16,7 +16,7 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::rounds::{PAUSE, Row, in_turns};
+use crate::rounds::{Contender, PAUSE, Row, in_turns};
 use crate::system::{Name, Operation, System};
 use crate::{Arguments, SETTLE, median, progress};
 
@@ -65,9 +65,10 @@ pub(crate) async fn measure(directory: &Path, arguments: &Arguments) -> Secure {
     }
     sleep(SETTLE).await;
 
+    let contenders = Vec::from_iter(systems.iter().map(Contender::Usual));
     let mut rows = vec![];
     for operation in [Operation::Write, Operation::Read] {
-        rows.push(in_turns(&systems, operation, CLIENTS, arguments).await);
+        rows.push(in_turns(&contenders, operation, CLIENTS, arguments).await);
     }
 
     progress(&format!("{CONNECTIONS} new connections over TLS"));

@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::path::Path;
 
 use portolan_tests::{Cluster, Endpoint, Etcd, Load, Process, Setup};
-use serde_json::json;
 
 /// How many clients load keys.
 const LOADERS: usize = 64;
@@ -150,6 +149,14 @@ impl System {
             .sum()
     }
 
+    /// The part of it that no file backs.
+    pub(crate) fn anonymous_bytes(&self) -> u64 {
+        self.processes()
+            .into_iter()
+            .map(Process::anonymous_bytes)
+            .sum()
+    }
+
     /// What makes requests of this kind for the server at `endpoint`.
     pub(crate) fn requests(
         &self,
@@ -161,11 +168,11 @@ impl System {
             (Self::Etcd(_), Operation::Write) => |_, key| Etcd::write_request(key, value()),
             (Self::Etcd(_), Operation::Read) => |_, key| Etcd::read_request(key),
             (Self::Portolan(_), Operation::Write) => |endpoint, key| {
-                let put = json!({"Put": {"key": key, "value": value()}});
-                endpoint.request("POST", "/write", &put.to_string())
+                let put = format!(r#"{{"Put":{{"key":"{key}","value":"{}"}}}}"#, value());
+                endpoint.request("POST", "/write", &put)
             },
             (Self::Portolan(_), Operation::Read) => {
-                |endpoint, key| endpoint.request("POST", "/read", &json!(key).to_string())
+                |endpoint, key| endpoint.request("POST", "/read", &format!("\"{key}\""))
             }
             _ => unreachable!("no request of a group's client"),
         };
@@ -175,7 +182,7 @@ impl System {
 
     /// Writes these keys.
     pub(crate) async fn load(&self, keys: Range<u64>) {
-        let leader = self.endpoint(self.leader().await);
+        let leader = self.endpoint(self.leader().await).multiplexed();
         let make = self.requests(Operation::Write, &leader);
         Load::send_all(&leader, LOADERS, keys.map(make)).await;
     }

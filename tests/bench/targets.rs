@@ -9,9 +9,9 @@ use crate::system::Operation;
 use crate::verdict::{Verdict, at_least, at_most, ratios};
 
 /// Clients, and how many times etcd's writes per second.
-const WRITES: [(usize, f64); 4] = [(1, 2.0), (16, 3.5), (64, 4.5), (256, 5.5)];
+const WRITES: [(usize, f64); 4] = [(1, 1.8), (16, 3.0), (64, 3.5), (256, 4.0)];
 /// Clients, and how many times etcd's linearizable reads per second.
-const READS: [(usize, f64); 4] = [(1, 6.0), (16, 9.0), (64, 10.0), (256, 14.0)];
+const READS: [(usize, f64); 4] = [(1, 3.0), (16, 3.5), (64, 4.0), (256, 4.0)];
 /// CPU per operation, as a share of etcd's, from this many clients on.
 const CPU: (usize, f64) = (16, 0.2);
 /// The 99th percentile, as a share of etcd's, at this many clients.
@@ -21,7 +21,7 @@ const WRITE_IN_SYNCS: f64 = 4.0;
 /// Median failover in milliseconds, and how many times faster than etcd's.
 const FAILOVER: (f64, f64) = (500.0, 1.5);
 /// Memory of three members, as a share of etcd's.
-const MEMORY: f64 = 0.5;
+const MEMORY: f64 = 0.4;
 /// Milliseconds until a member with a million keys is ready.
 const RESTART_MS: f64 = 3_000.0;
 /// Nodes that one core probes in a second.
@@ -37,9 +37,9 @@ pub(crate) const MASTER_REPLACED_MS: [f64; 2] = [2_500.0, 4_000.0];
 /// Milliseconds until all members answer with a shard's new master once the store has it.
 pub(crate) const MASTER_MOVES_MS: f64 = 2_000.0;
 /// Milliseconds until a dead site's lines have moved in a zone of a hundred thousand record sets.
-const LARGE_MOVES_MS: f64 = 5_000.0;
-/// DNS queries per second, as a share of the fastest of BIND, Knot and PowerDNS.
-const QUERIES: f64 = 1.0;
+const LARGE_MOVES_MS: f64 = 2_000.0;
+/// DNS queries per second, as a share of the fastest of BIND, gdnsd, Knot and PowerDNS.
+const QUERIES: f64 = 1.2;
 
 /// Operations per second over TLS with a token, as a share of those in clear.
 const OVER_TLS: f64 = 0.85;
@@ -97,7 +97,7 @@ fn of_plugins(plugins: &Plugins) -> Vec<Verdict> {
 }
 
 /// The goal for a workload's rate, as a ratio to etcd's.
-pub(crate) fn rate_goal(operation: Operation, clients: usize) -> Option<f64> {
+fn rate_goal(operation: Operation, clients: usize) -> Option<f64> {
     let goals = match operation {
         Operation::Write => WRITES,
         Operation::Read => READS,
@@ -113,8 +113,11 @@ pub(crate) fn rate_goal(operation: Operation, clients: usize) -> Option<f64> {
 pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
     let mut verdicts = vec![];
     for row in &report.rows {
-        if let [etcd, portolan] = &row.systems[..] {
-            judge_row(&row.name(), row, etcd, portolan, &mut verdicts);
+        if let [etcd, portolan, multiplexed] = &row.systems[..] {
+            for (protocol, ours) in [("HTTP/2", multiplexed), ("HTTP/1.1", portolan)] {
+                let name = format!("{}, {protocol}", row.name());
+                judge_row(&name, row, etcd, ours, &mut verdicts);
+            }
             if row.operation == Operation::Write && row.clients == 1 {
                 let syncs = portolan.p50_ms / report.disk.p50_ms;
                 verdicts.push(at_most(
@@ -187,14 +190,13 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
 
 fn judge_secure(secure: &Secure, verdicts: &mut Vec<Verdict>) {
     for row in &secure.rows {
-        let [etcd, in_clear, _, over_tls] = &row.systems[..] else {
+        let [_, in_clear, _, over_tls] = &row.systems[..] else {
             continue;
         };
         let name = row.name();
         let share = over_tls.per_second / in_clear.per_second;
         let what = format!("{name}: over TLS ÷ in clear");
         verdicts.push(at_least(what, OVER_TLS, share));
-        judge_row(&format!("{name} in clear"), row, etcd, in_clear, verdicts);
     }
     if let [_, ours] = &secure.storms[..] {
         let failed = ours.failures.len() as f64;

@@ -24,7 +24,7 @@ const WATCHERS: [u64; 3] = [100, 1_000, 10_000];
 const WATCHED: &str = "key-0000000000000";
 
 pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [Plot; 3] {
-    let (system, addresses) = group_for_watchers(directory).await;
+    let system = group_for_watchers(directory).await;
     let mut loaded = 0;
     let mut grow = async |keys| {
         progress(&format!("growing to {keys} keys"));
@@ -59,8 +59,7 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
         &WATCHERS,
     );
     for count in WATCHERS {
-        let (mut readers, _) =
-            watch(&addresses[system.leader().await], WATCHED, count as usize).await;
+        let (mut readers, _) = watch(&system, WATCHED, count as usize).await;
         watched.add("64 clients", rate(&system, Operation::Write, most).await);
         assert!(readers.try_join_next().is_none(), "a watcher was cut off");
         readers.shutdown().await;
@@ -70,7 +69,7 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
 
 /// Thousands per second.
 async fn rate(system: &System, operation: Operation, keys: u64) -> f64 {
-    let leader = system.endpoint(system.leader().await);
+    let leader = system.endpoint(system.leader().await).multiplexed();
     let make = system.requests(operation, &leader);
     let load = Load::new(&leader, 64, move |rng| make(rng.below(keys)));
     let [warm_up, time] = [500, 3_000].map(Duration::from_millis);

@@ -10,6 +10,8 @@ use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
 use super::plot::Plot;
+use crate::name_servers::Zones;
+use crate::queries::serves;
 use crate::report::MEBIBYTE;
 use crate::verdict::{Verdict, at_most};
 use crate::{SETTLE, median, progress};
@@ -30,9 +32,18 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
         let home = TempDir::new_in(directory).expect("create the daemon's home");
         let mut daemon = Daemon::new(home.path(), 1)
             .config(CONFIG)
+            .with_dns()
             .variable("PORTOLAN_LOG_LEVEL", "warn");
         daemon.start_ready().await;
-        time.add("created", create(&daemon, sets / SETS_PER_ZONE).await);
+        let names = Vec::from_iter((0..sets / SETS_PER_ZONE).map(|it| format!("zone-{it}.test")));
+        time.add("created", create(&daemon, names.clone()).await);
+        let zones = Zones {
+            below: home.path(),
+            names: &names,
+            hosts: SETS_PER_ZONE as usize,
+        };
+        serves(daemon.dns_address(), &names, zones.hosts).await;
+        let knot = zones.at_knot(1).await;
         sleep(SETTLE).await;
         let (resident, mut plans) = (daemon.running().resident_bytes() as f64, vec![]);
         let mut most = resident;
@@ -54,10 +65,11 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
         time.add("planned", plan);
         memory.add("resident", resident / MEBIBYTE);
         memory.add("at most, during a plan", most / MEBIBYTE);
-        memory.add("documents in the store", live / MEBIBYTE);
+        memory.add("documents as text", live / MEBIBYTE);
+        memory.add("Knot", knot.process.resident_bytes() as f64 / MEBIBYTE);
         if sets == SIZES[2] {
             let each = |what: &str, bytes: f64| {
-                at_most(format!("{what}, bytes a set"), 500.0, bytes / sets as f64)
+                at_most(format!("{what}, bytes a set"), 600.0, bytes / sets as f64)
             };
             verdicts.extend([
                 at_most(format!("plan of {sets} record sets, s"), 20.0, plan).of_rounds(&plans),
@@ -69,9 +81,9 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
 }
 
 /// Returns the seconds until all zones have their record sets.
-async fn create(daemon: &Daemon, zones: u64) -> f64 {
+async fn create(daemon: &Daemon, names: Vec<String>) -> f64 {
     let (began, client, endpoint) = (Instant::now(), daemon.client(), daemon.endpoint());
-    let names = Vec::from_iter((0..zones).map(|it| format!("zone-{it}.test")));
+    let zones = names.len();
     let reply = client
         .put(
             "/api/v1/dns/providers/here",
@@ -79,10 +91,12 @@ async fn create(daemon: &Daemon, zones: u64) -> f64 {
         )
         .await;
     assert_eq!(reply.status, 200, "{}", reply.body);
-    let record = |it| json!({"name": format!("host-{it}"), "type": "A", "ttl": 300, "values": ["192.0.2.1"]});
-    let body = json!({"records": Vec::from_iter((0..SETS_PER_ZONE).map(record))}).to_string();
-    let put =
-        move |zone| endpoint.request("PUT", &format!("/api/v1/dns/zones/{zone}/records"), &body);
+    // Equal addresses would compress better than real ones.
+    let record = |it| json!({"name": format!("host-{it}"), "type": "A", "ttl": 300, "values": [any_address()]});
+    let put = move |zone| {
+        let body = json!({"records": Vec::from_iter((0..SETS_PER_ZONE).map(record))}).to_string();
+        endpoint.request("PUT", &format!("/api/v1/dns/zones/{zone}/records"), &body)
+    };
     Load::send_all(&daemon.endpoint(), 4, names.into_iter().map(put)).await;
     while client
         .get("/api/v1/dns/status")
@@ -90,10 +104,15 @@ async fn create(daemon: &Daemon, zones: u64) -> f64 {
         .body
         .matches("in-sync")
         .count()
-        < zones as usize
+        < zones
     {
         assert!(began.elapsed() < GIVES_UP, "the zones are not in sync");
         sleep(began.elapsed() / 20).await;
     }
     began.elapsed().as_secs_f64()
+}
+
+/// In the network for benchmarks (RFC 2544).
+fn any_address() -> String {
+    format!("198.18.{}.{}", rand::random::<u8>(), rand::random::<u8>())
 }

@@ -1,16 +1,14 @@
 //! DNS queries for many zones, with and without a client subnet, beside Knot with a worker for each core.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::process::Command;
 
-use portolan_tests::{Port, Process};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
 use super::plot::Plot;
-use crate::queries::{ask, embedded, serves};
+use crate::name_servers::{Zones, cores};
+use crate::queries::{ask, embedded};
 use crate::verdict::{Verdict, at_least};
 use crate::{SETTLE, median, progress};
 
@@ -30,16 +28,14 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> Pl
         progress(&format!("asking for {count} zones"));
         let home = TempDir::new_in(directory).expect("create the servers' home");
         let zones: Vec<String> = (0..count).map(|it| format!("zone-{it}.test")).collect();
-        let port = Port::reserve();
-        let (_knot, daemon) = (
-            knot(home.path(), &port, &zones),
-            embedded(home.path(), &zones, HOSTS).await,
-        );
-        let (ours, theirs) = (
-            daemon.dns_address(),
-            SocketAddr::from((Ipv4Addr::LOCALHOST, port.number())),
-        );
-        serves(theirs, &zones, HOSTS).await;
+        let plain = Zones {
+            below: home.path(),
+            names: &zones,
+            hosts: HOSTS,
+        };
+        let knot = plain.at_knot(cores()).await;
+        let daemon = embedded(home.path(), &zones, HOSTS).await;
+        let (ours, theirs) = (daemon.dns_address(), knot.address());
         sleep(SETTLE).await;
         let file = home.path().join("queries");
         let queries = zones
@@ -64,25 +60,4 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> Pl
         }
     }
     plot
-}
-
-fn knot(home: &Path, port: &Port, zones: &[String]) -> Process {
-    let hosts: String = (0..HOSTS)
-        .map(|it| format!("host-{it} A 192.0.2.1\n"))
-        .collect();
-    let records =
-        format!("$TTL 300\n@ SOA host-0 hostmaster 1 3600 600 86400 60\n@ NS host-0\n{hosts}");
-    fs::write(home.join("zone"), records).expect("write the zone");
-    let mut text = format!(
-        "server:\n  rundir: {home:?}\n  listen: 127.0.0.1@{}\n  edns-client-subnet: on\n\
-         database:\n  storage: {home:?}\nzone:\n",
-        port.number()
-    );
-    for zone in zones {
-        text += &format!("  - domain: {zone}\n    file: {:?}\n", home.join("zone"));
-    }
-    fs::write(home.join("knot.conf"), text).expect("write knot.conf");
-    let mut command = Command::new("knotd");
-    command.arg("-c").arg(home.join("knot.conf"));
-    Process::start("knot", command, &home.join("knot.log"))
 }
