@@ -14,13 +14,16 @@ LAST_RELEASE := aca07ea
 SUITES    := console api clients gateways monitoring sentinel
 # A daemon compiles plugins at the lowest priority. Beside tests at the usual one, that would get next to no processor.
 TESTING   := nice -n 12
-# One suite runs at a time. Its browser or its compilers must not hold up the daemons of other tests.
-SUITE     := flock --close target/suite.lock nice -n 14 tests/suite.sh
+# One suite or one run of the tests in Rust at a time. Each fills two cores, and would starve the others' daemons.
+IN_TURN   := flock --close target/suite.lock $(TESTING)
+SUITE     := $(IN_TURN) tests/suite.sh
 # Runs a command in a network that has only loopback.
 OWN_NETWORK := unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' -
 # The test programs that mostly wait for daemons and servers. Without `command`, the daemon is not built, and cargo
 # builds most dependencies once more.
 WAITING   := command blackbox cluster_faults faults
+# Repeats what has failed in the runs of nextest, which is thousands of lines above.
+FAILURES  := grep -sh -A1 ' panicked at ' target/run-*.log | cut -c-400; grep -shE '^ +(FAIL|TIMEOUT|SIG[A-Z]+) ' target/run-*.log | sort -u
 # Options of a make that does all its jobs at once, and reports every failure.
 AT_ONCE   := --jobs --keep-going --output-sync --no-print-directory
 # For work that nothing waits for. It gets the processor when builds and tests leave it idle.
@@ -51,10 +54,10 @@ touched-tests: packages guests
 	MAKEFLAGS= CLIPPY_ARGS=-Dwarnings tests/touched.py \
 	  $(or $(BASE),$$(git rev-parse --verify --quiet @{upstream} 2>/dev/null || echo HEAD)) $(CLIPPY)
 
-## All tests: units, and the real daemon against real servers and real clients. Installing overlaps with building, and
-## the suites run beside the tests in Rust.
+## All tests: units, and the real daemon against real servers and real clients. Installing overlaps with building.
 test:
-	@$(MAKE) $(AT_ONCE) SETUP=packages FIRST='$(WAITING)' rust-tests $(SUITES) $(LINTS)
+	@rm -f target/run-*.log
+	@$(MAKE) $(AT_ONCE) SETUP=packages FIRST='$(WAITING)' rust-tests $(SUITES) $(LINTS) || { $(FAILURES); false; }
 	@tests/setup.sh skipped
 
 # Tests get no MAKEFLAGS, because some run make and read what it prints.
@@ -70,9 +73,12 @@ endif
 
 # The waiting tests run first, and the other programs are compiled meanwhile. The first run takes its programs from a
 # list, so that it does not wait for the lock of that build. The second one has all other tests.
+both-runs: SHELL := bash -o pipefail
 both-runs:
-	export MAKEFLAGS=; $(TESTING) cargo nextest run --binaries-metadata target/waiting.json; first=$$?; \
-	  $(TESTING) cargo nextest run --workspace $(WRAPPER) --filterset 'all() ${WAITING:%=- binary(=%)}' && exit $$first
+	export MAKEFLAGS=; $(IN_TURN) cargo nextest run --binaries-metadata target/waiting.json 2>&1 | tee target/run-1.log; \
+	  first=$$?; cargo test --workspace $(WRAPPER) --no-run --quiet && \
+	  $(IN_TURN) cargo nextest run --workspace $(WRAPPER) --filterset 'all() ${WAITING:%=- binary(=%)}' 2>&1 | \
+	  tee target/run-2.log && exit $$first
 other-programs:
 	$(WHEN_IDLE) cargo test --workspace $(WRAPPER) --no-run --quiet
 
@@ -209,7 +215,7 @@ ifneq ($(findstring plugin,$(or $(BENCH),plugin)),)
 	  [ -d $$language ] || ../release/portolan plugin new --lang $$language $$language; \
 	  ../release/portolan plugin build $$language || exit; done
 endif
-	ulimit -n $$(ulimit -Hn); target/release/bench $(BENCH:%=--operations %)
+	ulimit -n $$(ulimit -Hn); etcd=$$(tests/bench/etcd.sh) && ETCD=$$etcd target/release/bench $(BENCH:%=--operations %)
 
 ## All of `make lint wit test package-test` at once. No test may skip itself.
 gate: export PORTOLAN_TESTS_STRICT := 1
