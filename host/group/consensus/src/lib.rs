@@ -76,7 +76,6 @@ pub use offline::restore::Restoration;
 pub use options::{Limits, Options, Profile, RaftOptions, ReadMode, StartMode};
 pub use peers::refusal_log::RefusalLog;
 pub use peers::rpc::{AskError, AskTimeout};
-pub use peers::within::within;
 pub use portolan_seal::{ClusterKey, KeyId, SealError};
 pub use portolan_store::machine::IoError;
 pub use portolan_store::{
@@ -84,5 +83,6 @@ pub use portolan_store::{
     Watch, WatchError, files,
 };
 pub use portolan_transport::dial::{PEER_PATH, PEER_PROTOCOL, TLS_REQUIRED};
+pub use portolan_transport::within;
 pub use upgrade::features::{Feature, FeatureLevel};
 pub use upgrade::versions::{FEATURES, Versions};

@@ -10,7 +10,9 @@ mod frame;
 mod peer_address;
 mod window;
 pub mod wire;
+mod within;
 
 pub use frame::{Direction, Frame, NOT_AGREED, Part};
 pub use peer_address::PeerAddress;
 pub use window::Rate;
+pub use within::within;

@@ -8,7 +8,7 @@ use futures_util::future::{BoxFuture, select_ok};
 use parking_lot::Mutex;
 use portolan_store::{Incarnation, MemberId};
 use portolan_tls::MemberName;
-use portolan_transport::{PeerAddress, Rate, dial};
+use portolan_transport::{PeerAddress, Rate, dial, within};
 use tokio::runtime::Handle;
 
 use super::connection::Connection;
@@ -17,7 +17,6 @@ use crate::certificates::credentials::Tls;
 use crate::directory::Group;
 use crate::error::Error;
 use crate::monitor::telemetry::Telemetry;
-use crate::peers::within::within;
 
 /// A member that does not accept a connection within this time counts as down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

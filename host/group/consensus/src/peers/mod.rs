@@ -31,7 +31,6 @@ mod piggyback;
 pub(crate) mod refusal_log;
 pub(crate) mod rpc;
 mod server;
-pub(crate) mod within;
 
 pub(crate) use link::{Link, LinkError};
 pub(crate) use message::{
