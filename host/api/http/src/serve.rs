@@ -283,7 +283,7 @@ impl Server {
         });
         if is_http2 {
             let requests = Multiplexer::default();
-            let connection = http2::Builder::new(requests.clone())
+            let connection = http2::Builder::new(requests.inbox())
                 .timer(TokioTimer::new())
                 .keep_alive_interval(HEAD_TIME)
                 .max_concurrent_streams(HTTP2_STREAMS)
@@ -319,7 +319,7 @@ impl Server {
         });
         if is_http2 {
             let requests = Multiplexer::default();
-            let connection = http2::Builder::new(requests.clone())
+            let connection = http2::Builder::new(requests.inbox())
                 .max_header_list_size(HTTP2_HEAD)
                 .serve_connection(TokioIo::new(stream), service);
             let connection = self.finish(connection, |it| it.graceful_shutdown());

@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
@@ -26,17 +26,30 @@ use super::HTTP2_STREAMS;
 /// How many requests a turn begins.
 const TURN: usize = 32;
 
-/// The requests that have arrived on one connection, and have not begun.
-#[derive(Clone, Default)]
-pub(super) struct Multiplexer(Arc<Mutex<VecDeque<BoxFuture<'static, ()>>>>);
+/// The requests that have arrived, and have not begun.
+type Arrived = Mutex<VecDeque<BoxFuture<'static, ()>>>;
 
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Multiplexer {
+/// Runs the requests of one connection.
+#[derive(Default)]
+pub(super) struct Multiplexer(Arc<Arrived>);
+
+/// Takes requests from hyper. It is weak, because each of them holds a clone.
+#[derive(Clone)]
+pub(super) struct Inbox(Weak<Arrived>);
+
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Inbox {
     fn execute(&self, request: F) {
-        self.0.lock().push_back(Box::pin(request));
+        if let Some(arrived) = self.0.upgrade() {
+            arrived.lock().push_back(Box::pin(request));
+        }
     }
 }
 
 impl Multiplexer {
+    pub(super) fn inbox(&self) -> Inbox {
+        Inbox(Arc::downgrade(&self.0))
+    }
+
     /// Drives a connection and its requests. They end with it.
     pub(super) async fn drive(self, connection: impl Future<Output = ()>) {
         let (mut connection, mut running) = (pin!(connection), FuturesUnordered::new());
@@ -89,5 +102,21 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Unvectored<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn requests_that_have_not_begun_end_with_their_connection() {
+        let (requests, slot) = (Multiplexer::default(), Arc::new(()));
+        for _ in 0..2 * TURN {
+            let held = (requests.inbox(), Arc::clone(&slot));
+            requests.inbox().execute(async move { drop(held) });
+        }
+        requests.drive(async {}).await;
+        assert_eq!(Arc::strong_count(&slot), 1);
     }
 }
