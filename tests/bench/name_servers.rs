@@ -1,11 +1,11 @@
 //! Knot and gdnsd with plain zones, each of which has `host-0` and so on.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
-use portolan_tests::{Port, Process};
+use portolan_tests::{Port, Process, eventually};
 use tempfile::TempDir;
 
 use crate::queries::serves;
@@ -74,6 +74,10 @@ impl Zones<'_> {
             port,
             _home: home,
         };
+        eventually("it listens", async || {
+            TcpStream::connect(rival.address()).map_err(|error| error.to_string())
+        })
+        .await;
         serves(rival.address(), self.names, self.hosts).await;
         rival
     }
