@@ -109,9 +109,9 @@ impl Round<'_> {
         }
         let store = &self.reconciler.store;
         let is_named = store.member.has_feature(Feature::Mirrors);
-        let mut applied = History::default();
+        let (mut applied, at_ms) = (History::default(), now_ms());
         for (action, result) in results {
-            ownership::learn(&mut index.owned, action, result, now_ms());
+            ownership::learn(&mut index.owned, action, result, at_ms);
         }
         let newest = results
             .iter()
@@ -119,7 +119,7 @@ impl Round<'_> {
             .filter(|it| matches!(it.1, Ok(Outcome::Applied)));
         for (action, _) in newest.take(History::MAX_ENTRIES) {
             applied.entries.push_front(HistoryEntry {
-                at_ms: now_ms(),
+                at_ms,
                 by: store.member.id(),
                 provider: is_named.then(|| survey.origin.binding.clone()),
                 action: action.kind.as_str().to_owned(),
