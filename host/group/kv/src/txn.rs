@@ -137,11 +137,7 @@ impl Transaction {
     /// The outcome in this state, and its changes under guards for all that it has read.
     fn decide(&self, state: &State) -> Result<(Outcome, Txn), KvError> {
         let unchanged = |txn: Txn, key: &Key| {
-            txn.guard(
-                Space::User,
-                key.clone(),
-                revision(state.get(Space::User, key)),
-            )
+            txn.guard(Space::User, key.clone(), state.modified(Space::User, key))
         };
         let failed = self.compare.iter().find(|it| !it.holds(state));
         let (deciding, steps, at) = match failed {

@@ -7,13 +7,12 @@
 
 use std::cmp::Ordering;
 use std::iter::zip;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use lz4_flex::block::{compress, compress_with_dict, decompress_with_dict};
 use serde::{Deserialize, Serialize};
 
-/// A value that takes more room has an allocation of its own, which the copies of its leaf share.
+/// A value that takes more room keeps its own allocation, which the copies of its leaf share with whoever has put it.
 const MAX_INLINE: usize = 160;
 /// A longer value repeats itself, and is compressed without the sample.
 const MAX_SAMPLED: usize = 1 << 10;
@@ -21,7 +20,7 @@ const MAX_SAMPLED: usize = 1 << 10;
 const MAX_COMPRESSED: usize = 128 << 10;
 
 /// When a row was written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revisions {
     /// For the first time.
     pub created: u64,
@@ -65,7 +64,7 @@ enum Codec {
 /// A new cell, and its value if that is not inline.
 pub(crate) struct Encoded {
     pub(crate) cell: Vec<u8>,
-    pub(crate) apart: Option<Arc<[u8]>>,
+    pub(crate) apart: Option<Bytes>,
 }
 
 impl Sample {
@@ -81,7 +80,7 @@ impl Sample {
         self.value.is_some()
     }
 
-    pub(crate) fn encode(&self, key: &[u8], revisions: Revisions, value: &[u8]) -> Encoded {
+    pub(crate) fn encode(&self, key: &[u8], revisions: Revisions, value: &Bytes) -> Encoded {
         let length = value.len();
         let compressed = self.value.as_ref().and_then(|sample| match length {
             ..=MAX_SAMPLED => Some((Codec::Sampled(length), compress_with_dict(value, sample))),
@@ -89,9 +88,12 @@ impl Sample {
         });
         let (codec, stored) = match &compressed {
             Some((codec, bytes)) if bytes.len() < length - length / 4 => (*codec, &bytes[..]),
-            _ => (Codec::Plain, value),
+            _ => (Codec::Plain, &value[..]),
         };
-        let apart = (stored.len() > MAX_INLINE).then(|| stored.into());
+        let apart = (stored.len() > MAX_INLINE).then(|| match codec {
+            Codec::Plain => value.clone(),
+            _ => Bytes::copy_from_slice(stored),
+        });
         let inline = if apart.is_some() { &[] } else { stored };
         let cell = self.write(key, &Meta { revisions, codec }, inline);
         Encoded { cell, apart }
@@ -127,7 +129,7 @@ impl Sample {
         [lengths, &key[head..][..middle], meta, inline].concat()
     }
 
-    pub(crate) fn read<'a>(&'a self, cell: &'a [u8], apart: Option<&'a Arc<[u8]>>) -> Cell<'a> {
+    pub(crate) fn read<'a>(&'a self, cell: &'a [u8], apart: Option<&'a Bytes>) -> Cell<'a> {
         let (KeyLengths { head, middle, tail }, rest) =
             postcard::take_from_bytes(cell).expect("the lengths of a key");
         let (middle, rest) = rest.split_at(middle);
@@ -151,7 +153,7 @@ pub(crate) struct Cell<'a> {
     sample: &'a Sample,
     key: [&'a [u8]; 3],
     rest: &'a [u8],
-    apart: Option<&'a Arc<[u8]>>,
+    apart: Option<&'a Bytes>,
 }
 
 impl Cell<'_> {
@@ -190,7 +192,7 @@ impl Cell<'_> {
     pub(crate) fn value(&self) -> Bytes {
         let (meta, inline) = self.meta();
         let (length, dictionary) = match (meta.codec, self.apart) {
-            (Codec::Plain, Some(apart)) => return Bytes::from_owner(Arc::clone(apart)),
+            (Codec::Plain, Some(apart)) => return apart.clone(),
             (Codec::Plain, None) => return Bytes::copy_from_slice(inline),
             (Codec::Lz4(length), _) => (length, None),
             (Codec::Sampled(length), _) => (length, self.sample.value.as_deref()),

@@ -2,11 +2,14 @@
 
 use std::cmp::Ordering;
 use std::ops::Range;
-use std::sync::Arc;
 
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cell::{Cell, Encoded, Revisions, Sample};
+
+/// A leaf with more rows is split.
+pub(crate) const MAX_ROWS: usize = 64;
 
 /// A row of a table. Each part is decoded when it is asked for.
 pub struct Row<'a>(Cell<'a>);
@@ -34,14 +37,16 @@ impl Row<'_> {
 }
 
 /// Rows in the order of their keys. No part has spare capacity.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Leaf {
+    /// One byte of each key's hash. A binary search would wait for the memory at each step.
+    fingerprints: [u8; MAX_ROWS + 1],
     sample: Sample,
     cells: Box<[u8]>,
     /// Where each cell ends.
     ends: Box<[u32]>,
     /// For each row, its value unless that is inline. Empty if all are.
-    apart: Box<[Option<Arc<[u8]>>]>,
+    apart: Box<[Option<Bytes>]>,
     /// How many rows were replaced since the sample was taken.
     replaced: usize,
 }
@@ -49,8 +54,12 @@ pub(crate) struct Leaf {
 impl Leaf {
     pub(crate) fn new(sample: Sample) -> Self {
         Self {
+            fingerprints: [0; _],
             sample,
-            ..Self::default()
+            cells: Box::default(),
+            ends: Box::default(),
+            apart: Box::default(),
+            replaced: 0,
         }
     }
 
@@ -63,27 +72,36 @@ impl Leaf {
         Row(self.sample.read(self.cell(at), apart))
     }
 
-    /// Where a key is, or where it would be.
-    pub(crate) fn find(&self, key: &str) -> Result<usize, usize> {
+    /// Where a key is.
+    pub(crate) fn find(&self, key: &str) -> Option<usize> {
+        let wanted = fingerprint(key);
+        let mut alike = (0..self.len()).filter(|at| self.fingerprints[*at] == wanted);
+        alike.find(|at| self.row(*at).0.compare(key.as_bytes()).is_eq())
+    }
+
+    /// How many of its keys are less than this one.
+    pub(crate) fn rank(&self, key: &str) -> usize {
         let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low.midpoint(high);
             let cell = self.sample.read(self.cell(middle), None);
             match cell.compare(key.as_bytes()) {
                 Ordering::Less => low = middle + 1,
-                Ordering::Equal => return Ok(middle),
+                Ordering::Equal => return middle,
                 Ordering::Greater => high = middle,
             }
         }
-        Err(low)
+        low
     }
 
-    pub(crate) fn insert(&mut self, at: usize, key: &str, revisions: Revisions, value: &[u8]) {
+    pub(crate) fn insert(&mut self, at: usize, key: &str, revisions: Revisions, value: &Bytes) {
         let new = self.sample.encode(key.as_bytes(), revisions, value);
+        self.fingerprints.copy_within(at..MAX_ROWS, at + 1);
+        self.fingerprints[at] = fingerprint(key);
         self.splice(at..at, Some(new));
     }
 
-    pub(crate) fn replace(&mut self, at: usize, key: &str, revisions: Revisions, value: &[u8]) {
+    pub(crate) fn replace(&mut self, at: usize, key: &str, revisions: Revisions, value: &Bytes) {
         let new = self.sample.encode(key.as_bytes(), revisions, value);
         self.splice(at..at + 1, Some(new));
         self.replaced += 1;
@@ -94,6 +112,7 @@ impl Leaf {
     }
 
     pub(crate) fn remove(&mut self, at: usize) {
+        self.fingerprints.copy_within(at + 1.., at);
         self.splice(at..at + 1, None);
     }
 
@@ -111,6 +130,8 @@ impl Leaf {
         let value = self.sample.compresses().then(|| sampled.value());
         let sample = Sample::new(&sampled.key(), value.as_deref());
         let (mut cells, mut ends, mut apart) = (Vec::new(), Vec::new(), Vec::new());
+        let mut fingerprints = self.fingerprints;
+        fingerprints.copy_within(rows.clone(), 0);
         for at in rows {
             let new = sample.recode(&self.row(at).0);
             cells.extend(new.cell);
@@ -122,10 +143,11 @@ impl Leaf {
         }
         // Copied, because an allocation that shrinks may keep its room.
         Self {
+            fingerprints,
             sample,
             cells: cells[..].into(),
             ends: ends[..].into(),
-            apart: apart[..].into(),
+            apart: apart.drain(..).collect(),
             replaced: 0,
         }
     }
@@ -151,12 +173,16 @@ impl Leaf {
             .collect();
     }
 
-    fn splice_apart(&mut self, rows: Range<usize>, new: Option<Option<Arc<[u8]>>>) {
+    fn splice_apart(&mut self, rows: Range<usize>, new: Option<Option<Bytes>>) {
         if self.apart.is_empty() {
             if !matches!(new, Some(Some(_))) {
                 return;
             }
             self.apart = vec![None; self.len()].into();
+        }
+        if let ([old], Some(_)) = (&mut self.apart[rows.clone()], &new) {
+            *old = new.flatten();
+            return;
         }
         let mut apart = std::mem::take(&mut self.apart).into_vec();
         apart.reserve_exact(usize::from(rows.is_empty()));
@@ -178,4 +204,8 @@ impl Leaf {
         let indexes = size_of_val(&*self.ends) + size_of_val(&*self.apart);
         size_of::<Self>() + self.sample.heap_bytes() + self.cells.len() + indexes + apart
     }
+}
+
+fn fingerprint(key: &str) -> u8 {
+    xxh3_64(key.as_bytes()) as u8
 }

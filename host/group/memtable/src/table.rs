@@ -3,19 +3,18 @@
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use imbl::OrdMap;
 use smol_str::SmolStr;
 
 use crate::cell::{Revisions, Sample};
-use crate::leaf::{Leaf, Row};
+use crate::leaf::{Leaf, MAX_ROWS, Row};
 
-/// A leaf with more rows is split.
-const MAX_ROWS: usize = 64;
 /// A leaf that shrinks below this gives its rows to the one before it.
 const MIN_ROWS: usize = 8;
 
 /// Rows in the order of their keys' bytes.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Table {
     /// By the least key that each may have. That of the first one is empty.
     leaves: OrdMap<SmolStr, Arc<Leaf>>,
@@ -46,13 +45,13 @@ impl Table {
     /// The row with this key.
     pub fn get(&self, key: &str) -> Option<Row<'_>> {
         let (_, leaf) = self.leaves.get_prev(key)?;
-        Some(leaf.row(leaf.find(key).ok()?))
+        Some(leaf.row(leaf.find(key)?))
     }
 
     /// The rows from this key on.
     pub fn rows_from(&self, key: &str) -> Rows<'_> {
         let leaf = self.leaves.get_prev(key);
-        let (Ok(at) | Err(at)) = leaf.map_or(Err(0), |(_, leaf)| leaf.find(key));
+        let at = leaf.map_or(0, |(_, leaf)| leaf.rank(key));
         Rows {
             table: self,
             leaf,
@@ -60,17 +59,17 @@ impl Table {
         }
     }
 
-    /// Writes a row. `revisions` gets the row that it replaces.
+    /// Writes a row. It may keep `value`, which should be no slice of a larger buffer. `revisions` gets the row that it replaces.
     pub fn put(
         &mut self,
         key: &str,
-        value: &[u8],
+        value: &Bytes,
         revisions: &mut dyn FnMut(Option<Row<'_>>) -> Revisions,
     ) {
         let Some((_, leaf)) = self.leaves.get_prev_mut(key) else {
             return self.begin_leaf(String::new(), key, value, revisions(None));
         };
-        match leaf.find(key) {
+        match leaf.find(key).ok_or_else(|| leaf.rank(key)) {
             Ok(at) => {
                 let revisions = revisions(Some(leaf.row(at)));
                 Arc::make_mut(leaf).replace(at, key, revisions, value);
@@ -93,7 +92,7 @@ impl Table {
         }
     }
 
-    fn begin_leaf(&mut self, least: String, key: &str, value: &[u8], revisions: Revisions) {
+    fn begin_leaf(&mut self, least: String, key: &str, value: &Bytes, revisions: Revisions) {
         let mut leaf = Leaf::new(Sample::new(
             key.as_bytes(),
             self.compresses.then_some(value),
@@ -106,7 +105,7 @@ impl Table {
     /// Removes a row, and returns the length of its value.
     pub fn remove(&mut self, key: &str) -> Option<usize> {
         let (least, leaf) = self.leaves.get_prev_mut(key)?;
-        let at = leaf.find(key).ok()?;
+        let at = leaf.find(key)?;
         let length = leaf.row(at).value_len();
         Arc::make_mut(leaf).remove(at);
         self.len -= 1;

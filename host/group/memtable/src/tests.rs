@@ -18,7 +18,7 @@ fn rows_from(table: &Table, key: &str) -> Vec<(String, (Revisions, Vec<u8>))> {
 
 fn put(table: &mut Table, key: &str, value: &str) {
     let (created, modified) = (1_000_000, 2_000_000);
-    table.put(key, value.as_bytes(), &mut |_| Revisions {
+    table.put(key, &value.to_owned().into(), &mut |_| Revisions {
         created,
         modified,
     });
@@ -55,7 +55,7 @@ proptest! {
             match value {
                 Some(value) => {
                     let revisions = Revisions { created: number % 200, modified: number };
-                    table.put(&key, &value, &mut |row| {
+                    table.put(&key, &value.clone().into(), &mut |row| {
                         assert_eq!(row.as_ref().map(content), old);
                         revisions
                     });

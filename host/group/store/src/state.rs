@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use portolan_memtable::{Revisions, Row, Table};
 
 use crate::live::{LiveBytes, Owner};
@@ -194,7 +195,7 @@ impl State {
         &mut self,
         space: Space,
         key: &str,
-        value: &[u8],
+        value: &Bytes,
         mut created: Option<Revision>,
         modified: Revision,
     ) -> Revision {

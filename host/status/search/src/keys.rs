@@ -44,7 +44,7 @@ impl Searcher<'_> {
 }
 
 fn names<'a>(state: &'a State, prefix: &'a str) -> impl Iterator<Item = Key> {
-    state.range(Space::User, prefix, "").map(|(key, _)| key)
+    state.list(Space::User, prefix).map(|row| row.key)
 }
 
 /// The keys that a role may read: prefixes, of which none begins another, and single keys.

@@ -64,8 +64,11 @@ pub fn encode<D: Document>(document: &D) -> Bytes {
         written_by: env!("CARGO_PKG_VERSION"),
         document,
     };
+    let mut text = Vec::with_capacity(4 << 10);
     // Documents are plain structs with string keys: serde_json cannot fail on them.
-    serde_json::to_vec(&envelope).unwrap_or_default().into()
+    let _ = serde_json::to_writer(&mut text, &envelope);
+    // Without the spare room, which the store would keep.
+    Bytes::copy_from_slice(&text)
 }
 
 /// Reads a stored text; `key` is for the error.
@@ -79,7 +82,7 @@ pub fn decode<D: Document>(key: &str, text: &[u8]) -> Result<D, DocumentError> {
     };
     let damaged = |error: serde_json::Error| fail(format!("is damaged: {error}"));
     // Nearly always, reading it once is enough. Otherwise its head says why it cannot be read.
-    if let Ok(whole) = serde_json::from_slice::<OwnedEnvelope<D>>(text)
+    if let Ok(Ok(whole)) = str::from_utf8(text).map(serde_json::from_str::<OwnedEnvelope<D>>)
         && whole.version <= D::VERSION
     {
         return Ok(whole.document);
@@ -95,6 +98,7 @@ pub fn decode<D: Document>(key: &str, text: &[u8]) -> Result<D, DocumentError> {
             head.written_by
         )));
     }
-    let whole: OwnedEnvelope<D> = serde_json::from_slice(text).map_err(damaged)?;
+    let text = str::from_utf8(text).map_err(|error| fail(format!("is damaged: {error}")))?;
+    let whole: OwnedEnvelope<D> = serde_json::from_str(text).map_err(damaged)?;
     Ok(whole.document)
 }
