@@ -154,6 +154,7 @@ impl Daemon {
         parts.spawn(answer_queries(nameserver, member.clone(), stop.clone()));
         parts.spawn(Arc::clone(&state.monitor).run(stop.clone()));
         door.admit_members(member.clone());
+        door.add_shortcuts(Arc::clone(&state));
         let api = router(state);
         door.open(portolan_console::router(api.clone()).merge(api));
         systemd::started();

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use axum::Router;
+use axum::extract::Request;
+use axum::handler::Handler as _;
 use axum::routing::any;
 use http::Method;
 use portolan_access::{Scope, Verb};
@@ -10,7 +12,7 @@ use portolan_access::{Scope, Verb};
 use crate::ApiState;
 use crate::guard::Guard;
 use crate::middleware::Middleware;
-use crate::route::Route;
+use crate::route::{Answer, Route};
 use crate::routes::table;
 
 /// One method of one route.
@@ -48,11 +50,40 @@ fn all() -> impl Iterator<Item = Route> {
 pub fn router(state: Arc<ApiState>) -> Router {
     let mut router = Router::new();
     for route in all() {
-        let guard = Guard::new(&state, &route);
-        let middleware = Middleware::new(&route.template, route.handlers, guard, &state.http);
-        router = router.route(&route.template, any(middleware));
+        router = router.route(&route.template.clone(), any(middleware(route, &state)));
     }
     // All other paths count as one route.
     let nowhere = Middleware::new("unknown", Vec::new(), Guard::public(&state), &state.http);
     router.fallback(nowhere).with_state(state)
+}
+
+fn middleware(route: Route, state: &ApiState) -> Middleware {
+    let guard = Guard::new(state, &route);
+    Middleware::new(&route.template, route.handlers, guard, &state.http)
+}
+
+/// The keys' routes whose paths have no parameters, behind the same middleware. A `POST` to one of them needs nothing of
+/// the router, whose layers each box it and its answer once more.
+pub(crate) struct Shortcuts {
+    routes: Vec<(String, Middleware)>,
+    state: Arc<ApiState>,
+}
+
+impl Shortcuts {
+    pub(crate) fn new(state: Arc<ApiState>) -> Self {
+        let plain = all().filter(|it| it.scope == Scope::Keys && !it.template.contains('{'));
+        let routes = plain.map(|it| (it.template.clone(), middleware(it, &state)));
+        let routes = routes.collect();
+        Self { routes, state }
+    }
+
+    /// What answers this request, if it is for one of them.
+    pub(crate) fn find<'a>(
+        &'a self,
+        request: &Request,
+    ) -> Option<impl FnOnce(Request) -> Answer + use<'a>> {
+        let path = (request.method() == Method::POST).then(|| request.uri().path())?;
+        let (_, route) = self.routes.iter().find(|(known, _)| known == path)?;
+        Some(|request| route.clone().call(request, Arc::clone(&self.state)))
+    }
 }

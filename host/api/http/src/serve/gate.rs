@@ -1,12 +1,12 @@
 //! Where a request goes: nowhere while the daemon starts, and then to the router, on one of two runtimes.
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::sync::{Arc, OnceLock};
 
 use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use futures_util::future::{BoxFuture, ok};
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use http::{Request, StatusCode};
 use hyper::body::Incoming;
@@ -19,8 +19,10 @@ use tower::{Service as _, ServiceExt as _};
 use super::exchange::Exchange;
 use crate::form::Form;
 use crate::middleware::panicked;
+use crate::route::Answer;
+use crate::router::Shortcuts;
 use crate::upload::Upload;
-use crate::{ApiError, health};
+use crate::{ApiError, ApiState, health};
 
 /// The gate that all requests pass. Until the daemon opens it, it answers that the daemon is starting.
 ///
@@ -32,6 +34,7 @@ pub struct StartupGate(Arc<GateState>);
 #[derive(Default)]
 struct GateState {
     router: OnceLock<(Router, Handle)>,
+    shortcuts: OnceLock<Shortcuts>,
     member: OnceLock<Member>,
 }
 
@@ -45,6 +48,11 @@ impl StartupGate {
     /// listener's. A second call changes nothing.
     pub fn open(&self, router: Router) {
         let _ = self.0.router.set((router, Handle::current()));
+    }
+
+    /// From now on the most frequent requests go past the router. A second call changes nothing.
+    pub fn add_shortcuts(&self, state: Arc<ApiState>) {
+        let _ = self.0.shortcuts.set(Shortcuts::new(state));
     }
 
     /// From now on other members reach `member` over TLS. A second call changes nothing.
@@ -67,37 +75,37 @@ impl StartupGate {
         let form = Form::of(request.uri().path());
         let (exchange, answer) = match Exchange::begin(slot, &mut request) {
             Ok(exchange) => (Some(exchange), self.route(request, form)),
-            Err(error) => (None, ok(form.respond(error)).boxed()),
+            Err(error) => (None, ready(form.respond(error)).boxed()),
         };
-        answer.map_ok(move |response| {
+        answer.map(move |response| {
             drop(answered);
             let Some(exchange) = exchange else {
-                return response;
+                return Ok(response);
             };
             exchange
                 .end(response)
-                .unwrap_or_else(|error| form.respond(error))
+                .or_else(|error| Ok(form.respond(error)))
         })
     }
 
-    fn route(
-        &self,
-        request: Request<Body>,
-        form: Form,
-    ) -> BoxFuture<'static, Result<Response, Infallible>> {
+    fn route(&self, request: Request<Body>, form: Form) -> Answer {
+        let answered = |Ok(response): Result<Response, Infallible>| response;
         match self.0.router.get() {
             Some((router, _)) if is_quick(request.uri().path()) => {
-                router.clone().call(request).boxed()
+                match self.0.shortcuts.get().and_then(|it| it.find(&request)) {
+                    Some(shortcut) => shortcut(request),
+                    None => router.clone().call(request).map(answered).boxed(),
+                }
             }
             Some((router, runtime)) => {
                 let task = AbortOnDropHandle::new(runtime.spawn(router.clone().oneshot(request)));
-                task.unwrap_or_else(move |_| Ok(form.respond(panicked())))
+                task.map_ok_or_else(move |_| form.respond(panicked()), answered)
                     .boxed()
             }
             None if request.uri().path() == "/healthz" => {
-                health::healthz().map(|it| Ok(it.into_response())).boxed()
+                health::healthz().map(IntoResponse::into_response).boxed()
             }
-            None => ok(form.respond(ApiError::new(
+            None => ready(form.respond(ApiError::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "starting",
                 "the daemon is starting and loads its data; try again in a moment",
