@@ -5,7 +5,7 @@
 //! - the *log* ([`log`]): entries and votes, with one fsync for many of them;
 //! - the *state* (`state`, `live`, `store`, `watch`, `replay`): tables in memory that serve every read and watch;
 //! - the *checkpoint* (`checkpoint`): a copy of the state on disk, written in the background;
-//! - the *snapshot* (`snapshot`, `retention`): the state as it is sent to a member that lags.
+//! - the *snapshot* (`snapshot`, `incoming`, `retention`): the state as it is sent to a member that lags.
 //!
 //! `types` has what all of Portolan reads and writes, and [`raft`] has what the
 //! entries consist of. Only `portolan-consensus` imports this crate. The others get what they need from there.
@@ -15,6 +15,7 @@
 mod checkpoint;
 pub mod files;
 mod identity;
+mod incoming;
 mod live;
 pub mod log;
 pub mod machine;
@@ -31,6 +32,7 @@ mod watch;
 
 pub use checkpoint::{Checkpoint, CheckpointError, CheckpointMetrics, Checkpointer};
 pub use identity::{Boot, ClusterId, Incarnation};
+pub use incoming::IncomingSnapshot;
 pub use live::{LiveBytes, Owner};
 pub use member_node::MemberNode;
 pub use retention::LogRetention;

@@ -3,11 +3,10 @@
 //! It needs the entries that were written meanwhile. If they were purged, it would get one snapshot after another.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
-
-use crate::log::LogStore;
+use tokio::time::Instant;
 
 /// For the member's next step: to take a chunk, to write its checkpoint, or to catch up.
 const KEPT_FOR: Duration = Duration::from_secs(30);
@@ -23,8 +22,26 @@ impl LogRetention {
     }
 
     /// A log that has outgrown the data is not worth keeping: the next snapshot is shorter.
-    pub(crate) fn is_needed(&self, log: &LogStore, live_bytes: u64) -> bool {
+    pub(crate) fn is_needed(&self, log_bytes: u64, live_bytes: u64) -> bool {
         let renewed = *self.0.lock();
-        renewed.is_some_and(|at| at.elapsed() < KEPT_FOR) && log.disk_bytes() < live_bytes
+        renewed.is_some_and(|at| at.elapsed() < KEPT_FOR) && log_bytes < live_bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_log_is_kept_while_a_transfer_advances_and_it_is_shorter_than_the_data() {
+        let retention = LogRetention::default();
+        assert!(!retention.is_needed(1, 2));
+        for _ in 0..3 {
+            retention.clone().renew();
+            tokio::time::advance(KEPT_FOR / 2).await;
+            assert!(retention.is_needed(1, 2) && !retention.is_needed(3, 2));
+        }
+        tokio::time::advance(KEPT_FOR).await;
+        assert!(!retention.is_needed(1, 2));
     }
 }

@@ -158,7 +158,7 @@ impl Assembler {
             let mut is_known = false;
             while let Some(old) = old.next_if(|old| (old.0, &old.1) <= (row.0, &row.1)) {
                 is_known = old == row;
-                if !is_known {
+                if (old.0, &old.1) != (row.0, &row.1) {
                     self.state.set(old.0, old.1, None);
                 }
             }

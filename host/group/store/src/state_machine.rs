@@ -90,8 +90,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     /// The log is purged only after a new snapshot.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
-        (force || !self.retention.is_needed(&self.log, self.store.live_bytes()))
-            .then(|| self.clone())
+        let (log_bytes, live_bytes) = (self.log.disk_bytes(), self.store.live_bytes());
+        (force || !self.retention.is_needed(log_bytes, live_bytes)).then(|| self.clone())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {

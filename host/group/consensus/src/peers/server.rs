@@ -10,7 +10,7 @@ use openraft::raft::{
 };
 use portolan_seal::ClusterKey;
 use portolan_store::raft::{LogId, SnapshotMeta, TypeConfig};
-use portolan_store::{Assembler, Chunker, MemberId, Snapshot};
+use portolan_store::{Chunker, IncomingSnapshot, MemberId, Snapshot};
 use portolan_tls::MemberName;
 use portolan_transport::{Direction, Frame, wire};
 use rustls::pki_types::CertificateDer;
@@ -39,7 +39,7 @@ struct Session {
     /// The calling member, by its certificate or, in clear, by its own word.
     caller: OnceLock<MemberId>,
     /// The snapshot that the leader is sending.
-    incoming: Mutex<Option<(u64, Assembler)>>,
+    incoming: IncomingSnapshot,
     /// The state that the caller is pulling.
     outgoing: Mutex<Option<(SnapshotMeta, Chunker)>>,
 }
@@ -369,16 +369,9 @@ async fn receive_chunk(
     session: &Session,
     message: SnapshotChunk,
 ) -> Result<(), Error> {
-    let mut incoming = session.incoming.lock().await;
-    let (_, assembler) = match incoming.as_mut() {
-        Some(current) if current.0 == message.transfer => current,
-        _ => incoming.insert((message.transfer, Assembler::over(core.store.state()))),
-    };
-    let pushed = assembler.push(message.chunk);
-    if pushed.is_err() {
-        *incoming = None;
-    }
-    pushed.map_err(bad_snapshot)
+    let SnapshotChunk { transfer, chunk } = message;
+    let pushed = session.incoming.push(transfer, chunk, core.store.state());
+    pushed.await.map_err(bad_snapshot)
 }
 
 fn bad_snapshot(reason: impl ToString) -> Error {
@@ -391,11 +384,8 @@ async fn finish(
     session: &Session,
     message: InstallSnapshot,
 ) -> Result<openraft::raft::SnapshotResponse<TypeConfig>, Error> {
-    let assembler = match session.incoming.lock().await.take() {
-        Some((transfer, assembler)) if transfer == message.transfer => assembler,
-        _ => return Err(bad_snapshot("its pieces did not all arrive")),
-    };
-    let image = assembler.finish(&message.meta).map_err(bad_snapshot)?;
+    let image = session.incoming.finish(message.transfer, &message.meta);
+    let image = image.await.map_err(bad_snapshot)?;
     let (core, checker) = (member.core(), &member.0.checker);
     checker.check_snapshot(core, &message.vote, &image.0)?;
     let snapshot = Snapshot {
