@@ -70,9 +70,11 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     let store = Store::new(state, &checkpoint, &log);
     let interval = Duration::from_millis(options.raft.checkpoint_ms);
     let metrics = telemetry.checkpoint.clone();
-    let checkpointer = Checkpointer::start(checkpoint, store.clone(), interval, metrics).map_err(
-        StartError::io("start the checkpoint thread of", group.dir.state()),
-    )?;
+    let may_note = |state: &State| crate::Feature::WatchHistory.is_in(state);
+    let checkpointer =
+        Checkpointer::start(checkpoint, store.clone(), interval, metrics, may_note).map_err(
+            StartError::io("start the checkpoint thread of", group.dir.state()),
+        )?;
 
     let peers = Peers::new(group.clone(), &options.raft, telemetry.clone());
     let machine = StateMachine::new(

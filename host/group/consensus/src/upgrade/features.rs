@@ -95,9 +95,16 @@ pub enum Feature {
     ReplicaSets,
     /// Evacuations of sites with their plans, hooks and windows, and services that follow the masters of a cluster.
     Evacuations,
+    /// What a checkpoint notes so that watches resume after a restart.
+    WatchHistory,
 }
 
 impl Feature {
+    /// Whether the group that this state is of has it.
+    pub(crate) fn is_in(self, state: &State) -> bool {
+        FeatureLevel::of(state).map_or(1, |it| it.level) >= self.level()
+    }
+
     fn level(self) -> u32 {
         match self {
             Self::FirstRelease => 1,
@@ -114,6 +121,7 @@ impl Feature {
             | Self::Notifiers
             | Self::ReplicaSets
             | Self::Evacuations
+            | Self::WatchHistory
             | Self::Verification => 2,
         }
     }

@@ -169,3 +169,36 @@ fn sync_tree(dir: &Path) -> io::Result<()> {
     }
     File::open(dir)?.sync_all()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::{Command, Payload, Vote};
+    use crate::{Revision, Space, Txn};
+
+    /// As feature level 2 writes it. Noted at entry 9 of leader 1 in term 2: after entry 7, only operation 1 of entry 8
+    /// had no effect.
+    const VOID_OPS: &[u8] = &[1, 2, 1, 9, 7, 1, 8, 1];
+
+    #[test]
+    fn void_operations_of_level_2_are_read_unless_the_checkpoint_is_newer() {
+        let home = tempfile::tempdir().unwrap();
+        let catalogue = Catalogue::open(home.path()).unwrap();
+        catalogue.db.insert("void-ops", VOID_OPS).unwrap();
+        let id = |index| LogId::new(Vote::new(2, 1).leader_id, index);
+        assert_eq!(catalogue.void_ops(Some(id(10))), None);
+
+        let txn = Txn::new().delete(Space::User, "a").delete(Space::User, "b");
+        let entry = |index| {
+            let payload = Payload::Normal(Command(txn.clone().into()));
+            Some(crate::raft::Entry {
+                log_id: id(index),
+                payload,
+            })
+        };
+        let void = catalogue.void_ops(Some(id(9))).unwrap();
+        let (events, _) = void.replay(Revision(9), &entry);
+        let events = Vec::from_iter(events.iter().map(|it| (it.revision.0, &*it.key)));
+        assert_eq!(events, [(8, "a"), (9, "a"), (9, "b")]);
+    }
+}

@@ -11,7 +11,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::{Checkpoint, CheckpointError};
 use crate::snapshot::Image;
-use crate::state::Changes;
+use crate::state::{Changes, State};
 use crate::store::Store;
 
 /// What the thread reports to Prometheus.
@@ -43,7 +43,8 @@ pub struct Checkpointer {
 }
 
 impl Checkpointer {
-    /// Starts the thread. It writes what has changed in `store` once per `interval`.
+    /// Starts the thread. It writes what has changed in `store` once per `interval`. `may_note_void_ops` says whether a
+    /// state has the feature level for that key of the catalogue.
     ///
     /// # Errors
     /// When the system starts no thread.
@@ -52,6 +53,7 @@ impl Checkpointer {
         store: Arc<Store>,
         interval: Duration,
         metrics: CheckpointMetrics,
+        may_note_void_ops: fn(&State) -> bool,
     ) -> std::io::Result<Self> {
         let (jobs, inbox) = channel();
         let worker = CheckpointThread {
@@ -59,6 +61,7 @@ impl Checkpointer {
             store,
             interval,
             metrics,
+            may_note_void_ops,
         };
         let (living, alive) = watch::channel(());
         let thread = std::thread::Builder::new()
@@ -118,6 +121,7 @@ struct CheckpointThread {
     store: Arc<Store>,
     interval: Duration,
     metrics: CheckpointMetrics,
+    may_note_void_ops: fn(&State) -> bool,
 }
 
 impl CheckpointThread {
@@ -159,7 +163,10 @@ impl CheckpointThread {
         }
         let started = Instant::now();
         let catalogue = &self.checkpoint.catalogue;
-        let noted = catalogue.note_void_ops(changes.applied, &changes.void);
+        let noted = match (self.may_note_void_ops)(&image.0) {
+            true => catalogue.note_void_ops(changes.applied, &changes.void),
+            false => Ok(()),
+        };
         let written = noted.and_then(|()| {
             if self.checkpoint.is_stale(image.0.live_bytes()) {
                 return self.checkpoint.rewrite(&image.0);
