@@ -224,10 +224,10 @@ impl LineCode {
         Self::parse(known.map_or(word, |(code, _)| code))
     }
 
-    /// Whether it is a Chinese name of this common line.
-    pub fn is_name_of(&self, common: &Self) -> bool {
-        let mut known = KNOWN_LINES.iter();
-        known.any(|(code, names)| *code == common.as_str() && names.contains(&self.as_str()))
+    /// The Chinese names of this line, if it is a common one.
+    pub fn names(&self) -> &'static [&'static str] {
+        let known = KNOWN_LINES.iter().find(|(code, _)| *code == self.as_str());
+        known.map_or(&[], |(_, names)| names)
     }
 
     /// Refuses what is probably a mistake: a common line in another case, or one that is followed by a

@@ -5,7 +5,8 @@ use hickory_proto::rr::{LowerName, Name, RData, Record, RecordType};
 use portolan_dns::LineCode;
 
 use crate::catalog::Catalog;
-use crate::zone::{Apex, Found, Node, Zone};
+use crate::node::Node;
+use crate::zone::{Apex, Found, Zone};
 
 /// The most CNAMEs to follow within a zone. The resolver continues a longer chain.
 const MAX_CHAIN: usize = 8;
@@ -140,10 +141,10 @@ impl Search<'_> {
             return Step::Done;
         }
         match self.zone.find(self.apex, name, self.question.rtype) {
-            Found::Node(node) => self.node(owner, node),
+            Found::Node(node) => self.node(owner, &node),
             Found::Wildcard(at, node) => {
                 self.comes_from(&at);
-                self.node(owner, node)
+                self.node(owner, &node)
             }
             Found::Empty => self.negative(ResponseCode::NoError, Kind::NoData),
             Found::Missing => {
@@ -152,7 +153,7 @@ impl Search<'_> {
             }
             Found::Cut(at, node) => {
                 self.comes_from(&at);
-                self.referral(&at, node)
+                self.referral(&at, &node)
             }
         }
     }

@@ -6,16 +6,17 @@ use hickory_proto::rr::{LowerName, RecordType};
 use imbl::HashMap;
 use portolan_consensus::documents::{DocumentError, decode};
 use portolan_consensus::{Key, Record};
-use portolan_dns::{LineCode, ZoneName};
+use portolan_dns::ZoneName;
 use portolan_dnssec::ZoneKeys;
 
 use crate::documents::{self, SetDocument, ZoneDocument};
+use crate::node::Node;
 use crate::signing::SignedZone;
 use crate::wire;
 use crate::zone::{Apex, Zone};
 
 /// The zones at one moment. Clones share their unchanged parts.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Catalog {
     zones: HashMap<LowerName, Zone>,
 }
@@ -37,9 +38,9 @@ pub(crate) enum Unusable {
 }
 
 impl Catalog {
-    /// The line of each record set.
-    pub(crate) fn lines(&self) -> impl Iterator<Item = &LineCode> {
-        self.zones.values().flat_map(Zone::lines)
+    /// The record sets of all names.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = Node> {
+        self.zones.values().flat_map(Zone::nodes)
     }
 
     /// Applies the current state of one document; none if it was deleted. A document that cannot be
@@ -71,11 +72,8 @@ impl Catalog {
         };
         let document = record.map(|record| decode::<SetDocument>(key, &record.value));
         let document = document.transpose()?;
-        self.change(&zone, |zone| match &document {
-            Some(document) => zone.put(&set, document),
-            None => zone.remove(&set),
-        })
-        .map_err(unusable)
+        self.change(&zone, |zone| zone.set(&set, document.as_ref()))
+            .map_err(unusable)
     }
 
     fn take_zone(&mut self, zone: &ZoneName, document: Option<ZoneDocument>) -> Result<(), String> {

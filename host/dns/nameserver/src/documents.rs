@@ -98,7 +98,8 @@ pub(crate) fn sets_of(zone: &ZoneName) -> String {
 
 /// The prefix of the record sets at a name.
 pub(crate) fn sets_at(zone: &ZoneName, name: &DomainName) -> String {
-    format!("{}{}/", sets_of(zone), to_key_part(name.as_str()))
+    let [zone, name] = [zone.as_str(), name.as_str()].map(to_key_part);
+    [SETS, &zone, "/", &name, "/"].concat()
 }
 
 /// The key of a [`SetDocument`].

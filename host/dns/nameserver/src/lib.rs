@@ -6,7 +6,7 @@
 //!
 //! * `local`, `providers`, `settings`: the provider. `apply` decides the result of a change (pure).
 //! * `documents`, `serial`: the data in the store.
-//! * `follow` → `catalog`, `zone`, `name_key`: the zones in memory, as a series of immutable catalogs.
+//! * `follow` → `catalog`, `zone`, `node`, `name_key`: the zones in memory, as a series of immutable catalogs.
 //! * `lines_file` → `lines`, `client`: identify the client and its line. `lines_view`: what others see
 //!   of that. `file_lines`: the lines of all members.
 //! * `answer` → `respond` → `serve`: from the question to the packet (the first two pure).
@@ -37,6 +37,7 @@ mod local;
 mod meter;
 mod name_key;
 mod nameserver;
+mod node;
 mod notify;
 mod options;
 mod prepared;

@@ -50,11 +50,13 @@ impl LinesView {
     pub fn report(&self) -> LinesReport {
         let catalog = Arc::clone(&self.0.catalogs.borrow());
         let mut unused = own_lines(&self.0.lines.current());
-        let mut used = catalog.lines();
+        let mut nodes = catalog.nodes();
         while !unused.is_empty()
-            && let Some(line) = used.next()
+            && let Some(node) = nodes.next()
         {
-            unused.remove(line);
+            for line in node.lines().flat_map(LineCode::parse) {
+                unused.remove(&line);
+            }
         }
         LinesReport::of(
             &self.0.lines,

@@ -1,6 +1,9 @@
 //! Names as keys of an ordered map.
 
+use std::ops::Deref;
+
 use hickory_proto::rr::Name;
+use portolan_memtable::Row;
 use smol_str::{SmolStr, SmolStrBuilder};
 
 /// Ends each label. It is less than any character in one.
@@ -13,7 +16,20 @@ const ESCAPE: char = '\u{1}';
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NameKey(SmolStr);
 
+impl Deref for NameKey {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
 impl NameKey {
+    /// The key under which a row was put.
+    pub(crate) fn of_row(row: &Row<'_>) -> Self {
+        Self(row.key().into())
+    }
+
     pub(crate) fn of(name: &Name) -> Self {
         let mut key = SmolStrBuilder::new();
         for label in name.iter().rev() {

@@ -38,8 +38,18 @@ pub(crate) fn name(text: &str) -> Result<Name, String> {
 /// compressed (RFC 3597 §4), and those that people read in a log. All others are sent as plain
 /// octets.
 pub(crate) fn rdata(rtype: &RecordType, content: &str) -> Result<RData, String> {
-    let data = encode(rtype.as_str(), content, &as_written)?;
+    let data = bytes(rtype, content)?;
     let code = wire_type(rtype).ok_or_else(|| format!("{rtype} records are not served"))?;
+    read(code, &data).map_err(|error| format!("`{content}`: {error}"))
+}
+
+/// The content of a record, as it is on the wire.
+pub(crate) fn bytes(rtype: &RecordType, content: &str) -> Result<Vec<u8>, String> {
+    encode(rtype.as_str(), content, &as_written)
+}
+
+/// The data of a record, from its [`bytes`].
+pub(crate) fn read(code: WireType, data: &[u8]) -> Result<RData, String> {
     match code {
         WireType::A
         | WireType::AAAA
@@ -49,12 +59,12 @@ pub(crate) fn rdata(rtype: &RecordType, content: &str) -> Result<RData, String> 
         | WireType::PTR
         | WireType::TXT => {
             let length = u16::try_from(data.len()).map_err(|error| error.to_string())?;
-            let read = RData::read(&mut BinDecoder::new(&data), code, Restrict::new(length));
-            read.map_err(|error| format!("`{content}`: {error}"))
+            let read = RData::read(&mut BinDecoder::new(data), code, Restrict::new(length));
+            read.map_err(|error| error.to_string())
         }
         code => {
             let mut rdata = NULL::new();
-            rdata.anything = data;
+            rdata.anything = data.to_vec();
             Ok(RData::Unknown { code, rdata })
         }
     }

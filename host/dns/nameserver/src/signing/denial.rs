@@ -9,7 +9,8 @@ use portolan_dnssec::{Denied, NXNAME, nsec};
 
 use crate::answer::{Answer, Kind, Question};
 use crate::catalog::Catalog;
-use crate::zone::{Apex, Found, Node, Zone};
+use crate::node::Node;
+use crate::zone::{Apex, Found, Zone};
 
 /// Completes an answer for a client that validates. A name that does not exist gets NOERROR, as its NSEC record
 /// suggests to older validators, unless the client `knows_nxname` (RFC 9824 §5.1).
@@ -26,8 +27,8 @@ pub(crate) fn add_proofs(
     };
     if let Some(cut) = answer.authorities.iter().find(|it| it.record_type() == NS) {
         let (cut, node) = (cut.name.clone(), zone.node(&LowerName::new(&cut.name)));
-        answer.differs_by_line |= node.is_some_and(Node::differs_by_line);
-        match node.and_then(|node| node.get(question.line, DS)) {
+        answer.differs_by_line |= node.as_ref().is_some_and(Node::differs_by_line);
+        match node.as_ref().and_then(|node| node.get(question.line, DS)) {
             Some(ds) => answer.authorities.extend(ds.all(&cut)),
             None => answer
                 .authorities
