@@ -3,6 +3,7 @@
 mod adoption;
 mod endless_list;
 mod host_names;
+mod large_failover;
 mod outcome;
 mod own_lines;
 mod provider_access;

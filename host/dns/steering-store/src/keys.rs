@@ -121,7 +121,13 @@ pub fn names_in(prefix: &str, zone: &impl Display) -> String {
 
 /// The key of a `NameDocument`.
 pub fn at_name(prefix: &str, zone: &impl Display, name: &DomainName) -> String {
-    format!("{}{}", names_in(prefix, zone), to_key_part(name.as_str()))
+    [
+        prefix,
+        &to_key_part(&zone.to_string()),
+        "/",
+        &to_key_part(name.as_str()),
+    ]
+    .concat()
 }
 
 /// Parses the name at the end of a document's key.

@@ -5,36 +5,29 @@
 //! leads. Whatever the outcome of the call, the next round knows which record sets are owned.
 
 mod outcome;
+mod part;
+mod pipeline;
 mod send;
 mod troubles;
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, stream};
 use portolan_connections::{Postponed, Ticket, backoff, concerns_all};
-use portolan_consensus::{Consistency, Error};
-use portolan_dns::{Action, ActionKind, DnsProvider as _, RecordKey};
+use portolan_consensus::Error;
 use portolan_sandbox::quota::Priority;
 use portolan_steering_store::{Scope, SteeringError, ZoneCopy, ZoneState};
 use portolan_types::now_ms;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
-use tracing::Instrument as _;
 
-use self::outcome::is_made;
+use self::part::FollowUp;
+use self::pipeline::Pipeline;
 use super::Reconciler;
 use super::gauges::ZoneGauges;
 use super::zone_memory::ZoneMemory;
-use crate::planner::{Survey, ended_abnormally};
 
 /// How often a round reads the zone again because the zone or its documents have changed meanwhile.
 const REREADS: usize = 3;
-
-/// How many parts of a zone are in work at the same time: one is changed while the next two are read.
-const PARTS_AT_ONCE: usize = 3;
 
 /// What follows a round.
 pub(crate) struct NextRound {
@@ -59,24 +52,6 @@ impl From<SteeringError> for EarlyEnd {
     fn from(error: SteeringError) -> Self {
         Self::Failed(error)
     }
-}
-
-/// What was read of a part of a zone, and when.
-struct SurveyedPart {
-    scope: Scope,
-    began: Instant,
-    survey: Result<Survey, SteeringError>,
-}
-
-/// What is left to do after the changes of a part.
-#[derive(Default)]
-struct FollowUp {
-    /// What has changed since it was read. It is read again at once.
-    again: Option<Scope>,
-    /// Some changes may become visible only later. Read the zone again after this time.
-    verify_in: Option<Duration>,
-    /// Whether the provider asked for a pause.
-    paused: bool,
 }
 
 /// One round of one zone, at one of its providers.
@@ -180,15 +155,15 @@ impl Round<'_> {
         let _slot = slot
             .ok_or(EarlyEnd::GaveWay)?
             .map_err(EarlyEnd::Postponed)?;
-        let parts = scope.parts().into_iter().map(|part| self.survey_part(part));
-        let mut parts = stream::iter(parts).buffered(PARTS_AT_ONCE);
+        let mut parts = Pipeline::new(self, scope);
         let mut verify_in: Option<Duration> = None;
-        while let Some(mut part) = parts.next().await {
+        // The steps are boxed, because thousands of rounds may wait for a slot.
+        while let Some((mut scope, mut changed)) = Box::pin(parts.next(memory)).await {
             let mut rereads = 0;
             loop {
-                let scope = part.scope.clone();
-                // Boxed, because thousands of rounds may wait for a slot.
-                let follow_up = match Box::pin(self.act(part, memory)).await {
+                let concluded = async { self.conclude(&scope, changed?, memory).await };
+                let concluded = Box::pin(concluded).await;
+                let follow_up = match concluded {
                     // Somebody else wrote, so decide again.
                     Err(SteeringError::Store(Error::GuardFailed { .. })) if rereads < REREADS => {
                         FollowUp {
@@ -226,124 +201,10 @@ impl Round<'_> {
                     return Err(SteeringError::Unavailable(reason).into());
                 }
                 rereads += 1;
-                part = self.survey_part(again).await;
+                let part = self.survey_part(again.clone()).await;
+                (scope, changed) = (again, Box::pin(self.change(part, memory)).await);
             }
         }
         Ok(verify_in)
-    }
-
-    /// How long to wait before a change that may not be visible yet is read again.
-    fn settle_time(&self, survey: &Survey) -> Duration {
-        survey.caps.settle.max(backoff(&self.reconciler.options, 1))
-    }
-
-    /// Reads a part of a zone in a task of its own.
-    fn survey_part(&self, scope: Scope) -> impl Future<Output = SurveyedPart> + use<> {
-        let (planner, copy) = (Arc::clone(&self.reconciler.planner), self.copy.clone());
-        async move {
-            let began = Instant::now();
-            let part = scope.clone();
-            let survey = async move { planner.survey(&copy, part, Consistency::Stale).await };
-            let survey = Ticket::current().scope(survey);
-            let survey = AbortOnDropHandle::new(tokio::spawn(survey.in_current_span())).await;
-            SurveyedPart {
-                scope,
-                began,
-                survey: survey.unwrap_or_else(|error| Err(ended_abnormally(&error))),
-            }
-        }
-    }
-
-    /// Makes the changes that are due in a part of the zone, and updates the status.
-    async fn act(
-        &self,
-        part: SurveyedPart,
-        memory: &mut ZoneMemory,
-    ) -> Result<FollowUp, SteeringError> {
-        let (zone, inboxes) = (&self.copy.zone, &self.reconciler.inboxes);
-        let (scope, mut survey) = (&part.scope, part.survey?);
-        let is_whole = *scope == Scope::Zone;
-        let mut unmanaged = vec![];
-        if is_whole {
-            let creates = survey.plan.actions.iter();
-            let creates = creates.filter(|action| action.kind == ActionKind::Create);
-            let size = survey.observed.sets.len() + creates.count();
-            memory.record_full_read(part.began, size, survey.provider.is_remote());
-            unmanaged = memory.find_unmanaged_changes(&survey.observed)?;
-        }
-        for (key, reason) in memory.new_refusals(scope, &survey.plan) {
-            let binding = &survey.origin.binding;
-            tracing::warn!(%zone, %binding, %key, reason, "record set refused");
-        }
-        let now = Instant::now();
-        let mut sorted = memory.sort(scope, &survey.plan, now);
-        let planned = survey.plan.changes().map(|action| action.key.clone());
-        let planned = memory.left(scope, planned);
-        self.gauges.planned(self.copy, planned, memory.refused());
-
-        // A failover leaves other changes, which may be thousands, to the round after it.
-        let (ticket, due) = (Ticket::current(), sorted.due.len());
-        sorted.due.retain(|action| ticket.covers(&action.key.name));
-        let is_partial = sorted.due.len() < due;
-
-        let mut index = std::mem::take(&mut survey.index);
-        let moved = self.write_intent(&survey, &mut index, &sorted.due).await?;
-        sorted
-            .due
-            .retain(|action| !moved.contains(&action.key.name));
-        let asked: Vec<RecordKey> = sorted.due.iter().map(|it| it.key.clone()).collect();
-        let sent = self
-            .send_changes(&survey, sorted.due, memory.one_by_one)
-            .await;
-        let mut follow_up = self.record_results(&survey, &sent.results, memory, moved);
-        self.write_outcome(&survey, &mut index, &sent.results)
-            .await?;
-
-        let made = sent.results.iter().filter(|(_, result)| is_made(result));
-        let made = made.map(|(action, _)| action);
-        inboxes.round_ended(scope, part.began, &survey, made.clone());
-        match is_whole {
-            // Nobody else writes into the store.
-            true if asked.is_empty() || !survey.provider.is_remote() => {}
-            true => {
-                let before = std::mem::take(&mut survey.observed);
-                memory.unmanaged.record_write(before, asked.into_iter());
-            }
-            false => memory.unmanaged.record_more(asked.into_iter()),
-        }
-        let made: BTreeSet<&RecordKey> = made.map(|action| &action.key).collect();
-        let left_over = survey.plan.changes().map(|action| &action.key);
-        let left_over = left_over.filter(|key| !made.contains(key)).cloned();
-        let pending = memory.left(scope, left_over);
-        let refusals = memory.refused();
-        let status = &mut memory.status;
-        (status.pending, status.refused) = (pending, refusals);
-        if is_whole {
-            status.unmanaged = survey.plan.unmanaged;
-        }
-        let troubles = troubles::of(&survey.plan, sorted.waiting, &sent.results, memory);
-        // A failover does not show that a provider which has just joined has the rest of the zone.
-        let is_known = memory.has_full_read() || !survey.is_mirrored;
-        let status = &mut memory.status;
-        status.name_troubles(scope, troubles.into_iter().chain(unmanaged));
-        if is_known && status.pending == 0 && sent.stopped.is_none() {
-            status.state = ZoneState::InSync;
-            status.last_good_ms = Some(now_ms());
-            memory.one_by_one = false;
-            self.gauges.good(self.copy, now_ms());
-        } else {
-            status.state = ZoneState::Pending;
-        }
-        if let Some(error) = sent.stopped {
-            return Err(error);
-        }
-        let settling = survey.plan.actions.iter().any(Action::is_waiting);
-        if settling {
-            follow_up.verify_in = Some(self.settle_time(&survey));
-        }
-        if is_partial {
-            follow_up.verify_in = Some(Duration::ZERO);
-        }
-        Ok(follow_up)
     }
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::documents::decode;
-use portolan_consensus::{Consistency, Event, Record, Space, WatchError, Worker};
+use portolan_consensus::{Consistency, Event, Record, Space, Watch, WatchError, Worker};
 use portolan_dns::{BindingName, DomainName, ServiceName, ZoneName};
 use portolan_lines::{Service, Target};
 use portolan_sandbox::quota::Priority;
@@ -39,6 +39,10 @@ use crate::planner::NodesUnknown;
 const WIND_UP: Duration = Duration::from_secs(5);
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
+/// After the owners of so many services have changed at once, more are waited for: until a gap, and for a limited time.
+const MANY_OWNERS: usize = 200;
+const BURST_GAP: Duration = Duration::from_millis(25);
+const LONGEST_BURST: Duration = Duration::from_millis(400);
 
 /// A zone's memory, and what follows its round.
 type Finished = (Box<ZoneMemory>, NextRound);
@@ -118,7 +122,7 @@ impl Scheduler {
                 tokio::select! {
                     () = self.term.cancelled() => return,
                     event = watch.next() => match event {
-                        Ok(event) => self.notice(&event).await,
+                        Ok(event) => self.notice_burst(event, &mut watch).await,
                         Err(WatchError::Compacted { .. }) => break,
                         Err(WatchError::Closed) => return,
                     },
@@ -185,6 +189,27 @@ impl Scheduler {
             }
         }
         Ok(revision)
+    }
+
+    /// Notices a change, and those that come with it. The owners of thousands of services are stored in one transaction
+    /// after the other, and the later ones would wait for a round that began with the first.
+    async fn notice_burst(&mut self, first: Event, watch: &mut Watch) {
+        let (mut event, mut owners, until) = (first, 0, Instant::now() + LONGEST_BURST);
+        loop {
+            self.notice(&event).await;
+            owners += usize::from(event.key.starts_with(keys::OWNERS));
+            // The caller gets an error of the watch at its next call.
+            let next = match owners {
+                _ if Instant::now() >= until => None,
+                ..MANY_OWNERS => watch.try_next().ok().flatten(),
+                _ => timeout(BURST_GAP, watch.next())
+                    .await
+                    .ok()
+                    .and_then(Result::ok),
+            };
+            let Some(next) = next else { return };
+            event = next;
+        }
     }
 
     async fn notice(&mut self, event: &Event) {

@@ -50,7 +50,7 @@ pub(crate) struct ZoneMemory {
     /// The last read of the whole zone.
     whole: Option<FullRead>,
     /// Changes that still have to be made.
-    pending: BTreeSet<RecordKey>,
+    pending: BTreeMap<RecordKey, ()>,
     tried: BTreeMap<RecordKey, Attempts>,
     refusals: BTreeMap<RecordKey, String>,
 }
@@ -121,7 +121,9 @@ impl ZoneMemory {
         let few = match &self.whole {
             None => FEW_NAMES,
             Some(whole) if whole.is_remote => (whole.record_sets / SETS_PER_NAME[0]).max(1),
-            Some(_) => return self.part(names),
+            // However many they are: their parts are read on several cores.
+            Some(_) if self.large().is_some() && self.failures == 0 => names.len(),
+            Some(_) => 0,
         };
         match names.len() <= few {
             true => Scope::Names(names),
@@ -142,7 +144,7 @@ impl ZoneMemory {
 
     /// Whether a change still has to be made at one of these names.
     pub(crate) fn is_pending_at(&self, names: &BTreeSet<DomainName>) -> bool {
-        self.pending.iter().any(|key| names.contains(&key.name))
+        self.pending.keys().any(|key| names.contains(&key.name))
     }
 
     /// The time between two reads of the whole zone if nothing happens.
@@ -162,8 +164,10 @@ impl ZoneMemory {
 
     /// Replaces the remaining changes of a part of the zone. Returns their number in the whole zone.
     pub(crate) fn left(&mut self, scope: &Scope, keys: impl Iterator<Item = RecordKey>) -> usize {
-        self.pending.retain(|key| !scope.has(&key.name));
-        self.pending.extend(keys);
+        for key in Vec::from_iter(scope.entries(&self.pending).map(|(key, ())| key.clone())) {
+            self.pending.remove(&key);
+        }
+        self.pending.extend(keys.map(|key| (key, ())));
         self.pending.len()
     }
 
@@ -179,7 +183,7 @@ impl ZoneMemory {
             one_by_one: false,
             unmanaged: UnmanagedChanges::default(),
             whole: None,
-            pending: BTreeSet::new(),
+            pending: BTreeMap::new(),
             tried: BTreeMap::new(),
             refusals: BTreeMap::new(),
         }

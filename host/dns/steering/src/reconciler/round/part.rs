@@ -1,0 +1,211 @@
+//! The three steps for one part of a zone: it is read, it is changed, and the results are noted.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_connections::{Ticket, backoff};
+use portolan_consensus::Consistency;
+use portolan_dns::{Action, ActionKind, DnsProvider as _, DomainName, RecordKey};
+use portolan_steering_store::{RecordTrouble, Scope, SteeringError, ZoneState};
+use portolan_types::now_ms;
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument as _;
+
+use super::outcome::is_made;
+use super::send::SentChanges;
+use super::{Round, troubles};
+use crate::planner::{OwnershipIndex, Survey, ended_abnormally};
+use crate::reconciler::zone_memory::ZoneMemory;
+
+/// What was read of a part of a zone, and when.
+pub(super) struct SurveyedPart {
+    pub(super) scope: Scope,
+    began: Instant,
+    survey: Result<Survey, SteeringError>,
+}
+
+/// What is left to do after the changes of a part.
+#[derive(Default)]
+pub(super) struct FollowUp {
+    /// What has changed since it was read. It is read again at once.
+    pub(super) again: Option<Scope>,
+    /// Some changes may become visible only later. Read the zone again after this time.
+    pub(super) verify_in: Option<Duration>,
+    /// Whether the provider asked for a pause.
+    pub(super) paused: bool,
+}
+
+/// A part whose changes were sent, and whose results are not noted yet.
+pub(super) struct ChangedPart {
+    began: Instant,
+    survey: Survey,
+    index: OwnershipIndex,
+    asked: Vec<RecordKey>,
+    sent: SentChanges,
+    /// The names that were left out, because the basis of their plan has changed.
+    moved: BTreeSet<DomainName>,
+    waiting: Vec<(RecordKey, String)>,
+    unmanaged: Vec<RecordTrouble>,
+    /// Whether changes were left to the next round.
+    is_partial: bool,
+}
+
+impl ChangedPart {
+    /// Whether the next part may go before these results: nothing follows from them, and it waits for no network.
+    pub(super) fn can_wait(&self) -> bool {
+        !self.survey.provider.is_remote()
+            && self.moved.is_empty()
+            && self.sent.stopped.is_none()
+            && self.sent.results.iter().all(|(_, result)| is_made(result))
+    }
+}
+
+impl Round<'_> {
+    /// How long to wait before a change that may not be visible yet is read again.
+    pub(super) fn settle_time(&self, survey: &Survey) -> Duration {
+        survey.caps.settle.max(backoff(&self.reconciler.options, 1))
+    }
+
+    /// Reads a part of a zone in a task of its own, which begins at once.
+    pub(super) fn survey_part(&self, scope: Scope) -> impl Future<Output = SurveyedPart> + use<> {
+        let (planner, copy) = (Arc::clone(&self.reconciler.planner), self.copy.clone());
+        let (began, part) = (Instant::now(), scope.clone());
+        let survey = async move { planner.survey(&copy, part, Consistency::Stale).await };
+        let survey = Ticket::current().scope(survey);
+        let task = AbortOnDropHandle::new(tokio::spawn(survey.in_current_span()));
+        async move {
+            let survey = task.await;
+            SurveyedPart {
+                scope,
+                began,
+                survey: survey.unwrap_or_else(|error| Err(ended_abnormally(&error))),
+            }
+        }
+    }
+
+    /// Makes the changes that are due in a part of the zone.
+    pub(super) async fn change(
+        &self,
+        part: SurveyedPart,
+        memory: &mut ZoneMemory,
+    ) -> Result<Box<ChangedPart>, SteeringError> {
+        let zone = &self.copy.zone;
+        let (scope, mut survey) = (&part.scope, part.survey?);
+        let mut unmanaged = vec![];
+        if *scope == Scope::Zone {
+            let creates = survey.plan.actions.iter();
+            let creates = creates.filter(|action| action.kind == ActionKind::Create);
+            let size = survey.observed.sets.len() + creates.count();
+            memory.record_full_read(part.began, size, survey.provider.is_remote());
+            unmanaged = memory.find_unmanaged_changes(&survey.observed)?;
+        }
+        for (key, reason) in memory.new_refusals(scope, &survey.plan) {
+            let binding = &survey.origin.binding;
+            tracing::warn!(%zone, %binding, %key, reason, "record set refused");
+        }
+        let now = Instant::now();
+        let mut sorted = memory.sort(scope, &survey.plan, now);
+        let planned = survey.plan.changes().map(|action| action.key.clone());
+        let planned = memory.left(scope, planned);
+        self.gauges.planned(self.copy, planned, memory.refused());
+
+        // A failover leaves other changes, which may be thousands, to the round after it.
+        let (ticket, due) = (Ticket::current(), sorted.due.len());
+        sorted.due.retain(|action| ticket.covers(&action.key.name));
+        let is_partial = sorted.due.len() < due;
+
+        let mut index = std::mem::take(&mut survey.index);
+        let moved = self.write_intent(&survey, &mut index, &sorted.due).await?;
+        sorted
+            .due
+            .retain(|action| !moved.contains(&action.key.name));
+        let asked: Vec<RecordKey> = sorted.due.iter().map(|it| it.key.clone()).collect();
+        let sent = self
+            .send_changes(&survey, sorted.due, memory.one_by_one)
+            .await;
+        Ok(Box::new(ChangedPart {
+            began: part.began,
+            survey,
+            index,
+            asked,
+            sent,
+            moved,
+            waiting: sorted.waiting,
+            unmanaged,
+            is_partial,
+        }))
+    }
+
+    /// Stores the results of a part's changes, and updates the status.
+    pub(super) async fn conclude(
+        &self,
+        scope: &Scope,
+        part: Box<ChangedPart>,
+        memory: &mut ZoneMemory,
+    ) -> Result<FollowUp, SteeringError> {
+        let ChangedPart {
+            began,
+            mut survey,
+            mut index,
+            asked,
+            sent,
+            moved,
+            waiting,
+            unmanaged,
+            is_partial,
+        } = *part;
+        let (inboxes, is_whole) = (&self.reconciler.inboxes, *scope == Scope::Zone);
+        let mut follow_up = self.record_results(&survey, &sent.results, memory, moved);
+        self.write_outcome(&survey, &mut index, &sent.results)
+            .await?;
+
+        let made = sent.results.iter().filter(|(_, result)| is_made(result));
+        let made = made.map(|(action, _)| action);
+        inboxes.round_ended(scope, began, &survey, made.clone());
+        match is_whole {
+            // Nobody else writes into the store.
+            true if asked.is_empty() || !survey.provider.is_remote() => {}
+            true => {
+                let before = std::mem::take(&mut survey.observed);
+                memory.unmanaged.record_write(before, asked.into_iter());
+            }
+            false => memory.unmanaged.record_more(asked.into_iter()),
+        }
+        let made: BTreeSet<&RecordKey> = made.map(|action| &action.key).collect();
+        let left_over = survey.plan.changes().map(|action| &action.key);
+        let left_over = left_over.filter(|key| !made.contains(key)).cloned();
+        let pending = memory.left(scope, left_over);
+        let refusals = memory.refused();
+        let status = &mut memory.status;
+        (status.pending, status.refused) = (pending, refusals);
+        if is_whole {
+            status.unmanaged = survey.plan.unmanaged;
+        }
+        let troubles = troubles::of(&survey.plan, waiting, &sent.results, memory);
+        // A failover does not show that a provider which has just joined has the rest of the zone.
+        let is_known = memory.has_full_read() || !survey.is_mirrored;
+        let status = &mut memory.status;
+        status.name_troubles(scope, troubles.into_iter().chain(unmanaged));
+        if is_known && status.pending == 0 && sent.stopped.is_none() {
+            status.state = ZoneState::InSync;
+            status.last_good_ms = Some(now_ms());
+            memory.one_by_one = false;
+            self.gauges.good(self.copy, now_ms());
+        } else {
+            status.state = ZoneState::Pending;
+        }
+        if let Some(error) = sent.stopped {
+            return Err(error);
+        }
+        let settling = survey.plan.actions.iter().any(Action::is_waiting);
+        if settling {
+            follow_up.verify_in = Some(self.settle_time(&survey));
+        }
+        if is_partial {
+            follow_up.verify_in = Some(Duration::ZERO);
+        }
+        Ok(follow_up)
+    }
+}

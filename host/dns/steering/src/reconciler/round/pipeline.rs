@@ -1,0 +1,66 @@
+//! The order in which the parts of a round are worked on.
+//!
+//! The next parts are read while one is changed. Clients wait for the changes of a failover, and nobody for the note of
+//! their results, so it changes many parts before it notes any. Their intents are stored, as always.
+
+use std::collections::VecDeque;
+use std::vec::IntoIter;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use portolan_connections::Ticket;
+use portolan_sandbox::quota::Priority;
+use portolan_steering_store::{Scope, SteeringError};
+
+use super::Round;
+use super::part::{ChangedPart, SurveyedPart};
+use crate::reconciler::zone_memory::ZoneMemory;
+
+/// How many parts are being read at the same time.
+const READ_AT_ONCE: usize = 3;
+/// How many parts a failover keeps in memory with their results.
+const CHANGED_AHEAD: usize = 32;
+
+type Changed = (Scope, Result<Box<ChangedPart>, SteeringError>);
+
+/// The parts of one round, by how far each has come.
+pub(super) struct Pipeline<'a> {
+    round: &'a Round<'a>,
+    unread: IntoIter<Scope>,
+    reading: VecDeque<BoxFuture<'static, SurveyedPart>>,
+    changed: VecDeque<Changed>,
+}
+
+impl<'a> Pipeline<'a> {
+    pub(super) fn new(round: &'a Round<'a>, scope: Scope) -> Self {
+        Self {
+            round,
+            unread: scope.parts().into_iter(),
+            reading: VecDeque::new(),
+            changed: VecDeque::new(),
+        }
+    }
+
+    /// The next part whose results are to be noted.
+    pub(super) async fn next(&mut self, memory: &mut ZoneMemory) -> Option<Changed> {
+        let is_failover = Ticket::current().priority == Priority::Failover;
+        let mut goes_on = self.changed.is_empty();
+        while goes_on && let Some(part) = self.next_read().await {
+            let scope = part.scope.clone();
+            let changed = self.round.change(part, memory).await;
+            let can_wait = changed.as_ref().is_ok_and(|it| it.can_wait());
+            self.changed.push_back((scope, changed));
+            goes_on = is_failover && can_wait && self.changed.len() < CHANGED_AHEAD;
+        }
+        self.changed.pop_front()
+    }
+
+    async fn next_read(&mut self) -> Option<SurveyedPart> {
+        let more = self.unread.by_ref().take(READ_AT_ONCE - self.reading.len());
+        self.reading
+            .extend(more.map(|scope| self.round.survey_part(scope).boxed()));
+        // No other thread may take over the task that was spawned last, until this one yields.
+        tokio::task::yield_now().await;
+        Some(self.reading.pop_front()?.await)
+    }
+}
