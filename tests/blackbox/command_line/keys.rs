@@ -194,3 +194,39 @@ async fn a_lock_ends_with_its_holder_and_a_command_with_its_lock() {
         ended.stderr
     );
 }
+
+#[tokio::test]
+async fn curl_reads_a_compressed_watch_as_it_happens_and_to_its_end() {
+    let mut group = Cluster::start().await;
+    let member = &mut group.members[0];
+    let url = format!("http://{}/api/v1/kv/watch?from=0&gzip", member.address());
+    let mut curl = tokio::process::Command::new("curl");
+    curl.args([
+        "-sSN",
+        "--noproxy",
+        "*",
+        "--compressed",
+        "--max-time",
+        "60",
+        "-w",
+        "%{size_download}",
+        &url,
+    ]);
+    let mut curl = curl
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let mut lines = BufReader::new(curl.stdout.take().unwrap()).lines();
+    let mut next = async || lines.next_line().await.unwrap().expect("another line");
+    for value in ["short".to_owned(), "long".repeat(50_000), "last".to_owned()] {
+        member.client().write("key", &value).await.unwrap();
+        while next().await != "event: put" {}
+        assert!(next().await.contains(&format!("\"{value}\"")));
+    }
+    assert!(member.stop().await.success());
+    while !next().await.contains("shutting_down") {}
+    assert_eq!(next().await, "");
+    assert!(next().await.parse::<usize>().unwrap() < 10_000);
+    assert!(curl.wait().await.unwrap().success());
+}

@@ -7,7 +7,9 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use portolan_consensus::{Event, Key, Revision};
+use tokio::sync::OnceCell;
 
+use crate::gzip::Deflated;
 use crate::position::Position;
 
 /// About how many bytes a watcher gets at a time.
@@ -37,12 +39,20 @@ impl Change {
 pub struct Changes {
     pub(crate) all: Vec<Change>,
     encoded: OnceLock<Bytes>,
+    deflated: OnceCell<Deflated>,
 }
 
 impl Changes {
     /// What `encode` makes of them, in order. It runs for the first watcher only.
     pub fn encoded(&self, encode: impl FnOnce(&[Change]) -> Bytes) -> Bytes {
         self.encoded.get_or_init(|| encode(&self.all)).clone()
+    }
+
+    /// The same compressed, also for the first watcher only.
+    pub async fn deflated(&self, encode: impl FnOnce(&[Change]) -> Bytes) -> &Deflated {
+        self.deflated
+            .get_or_init(|| Deflated::of(self.encoded(encode)))
+            .await
     }
 }
 

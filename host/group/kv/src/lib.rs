@@ -3,7 +3,8 @@
 //! All of it rests on the store's one command, changes under guards, so the log has no entry of a new kind.
 //! - A *transaction* (`txn`) is decided on one state, and committed if what it has read is unchanged.
 //! - *Pages* (`pages`) come from a state that the member keeps for a while. They can show keys as `folders`.
-//! - *Watchers* (`watcher`) share one reader of the changes (`feed`), which hands them out in batches (`batch`).
+//! - *Watchers* (`watcher`) share one reader of the changes (`feed`), which hands them out in batches (`batch`),
+//!   each compressed once (`gzip`).
 //! - A *lease* (`lease`, `leases`) is renewed by a write, and ended by a write of the leader (`expiry`).
 
 #![forbid(unsafe_code)]
@@ -13,6 +14,7 @@ mod error;
 mod expiry;
 mod feed;
 mod folders;
+mod gzip;
 mod item;
 mod kv;
 mod lease;
@@ -25,6 +27,7 @@ mod watcher;
 
 pub use batch::{Change, Changes};
 pub use error::KvError;
+pub use gzip::{Deflated, GzipStream};
 pub use item::Item;
 pub use kv::Kv;
 pub use lease::{Lease, LeaseId};

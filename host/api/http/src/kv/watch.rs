@@ -6,18 +6,19 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use http::HeaderMap;
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::kv::Item;
 use portolan_consensus::Revision;
-use portolan_kv::{Change, Position, WatchUpdate, Watcher};
+use portolan_kv::{Change, Deflated, GzipStream, Position, WatchUpdate, Watcher};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::identity::Client;
 use crate::openapi::Operation;
 use crate::params::Params;
+use crate::sse::flag;
 use crate::{ApiError, Shared};
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -27,6 +28,9 @@ pub(crate) struct WatchQuery {
     prefix: String,
     /// The changes after this revision, which is that of a list; otherwise from now on. `Last-Event-ID` wins.
     from: Option<Revision>,
+    /// Compresses the stream with gzip.
+    #[serde(deserialize_with = "flag")]
+    gzip: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -52,23 +56,26 @@ impl WatchEvent {
 pub(crate) async fn watch(
     State(state): Shared,
     client: Client,
-    Params(WatchQuery { prefix, from }): Params<WatchQuery>,
+    Params(WatchQuery { prefix, from, gzip }): Params<WatchQuery>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     client.may(Scope::Keys, Verb::Read, Target::Prefix(&prefix))?;
     let after = last_event(&headers)?.or(from.map(Position::after));
-    let watcher = state.kv.watch(prefix, after).await?;
-    let pieces = stream::unfold(Some(watcher), async |watcher| {
-        let (text, watcher) = next(watcher?).await;
-        Some((Ok::<_, Infallible>(text), watcher))
-    });
+    let events = EventStream {
+        watcher: state.kv.watch(prefix, after).await?,
+        gzip: gzip.then(GzipStream::default),
+    };
+    let pieces = stream::unfold(Some(events), async |events| Some(events?.next().await));
+    let header = stream::iter(gzip.then_some(GzipStream::HEADER.into()));
+    let body = Body::from_stream(header.chain(pieces).map(Ok::<_, Infallible>));
+    let encoding = gzip.then_some([("content-encoding", "gzip")]);
     let headers = [
         ("content-type", "text/event-stream"),
         ("cache-control", "no-cache"),
         // nginx would hold events back.
         ("x-accel-buffering", "no"),
     ];
-    Ok((headers, Body::from_stream(pieces)).into_response())
+    Ok((headers, encoding, body).into_response())
 }
 
 pub(crate) fn describe(operation: &mut Operation<'_>) {
@@ -88,19 +95,43 @@ fn last_event(headers: &HeaderMap) -> Result<Option<Position>, ApiError> {
     })
 }
 
-/// The next events, and the watcher unless it has ended.
-async fn next(mut watcher: Watcher) -> (Bytes, Option<Watcher>) {
-    match watcher.next().await {
-        Ok(WatchUpdate::Changes(changes)) => (changes.encoded(encode), Some(watcher)),
-        Ok(WatchUpdate::Progress(at)) => {
-            let event = WatchEvent::Progress {
-                revision: at.complete(),
-            };
-            (event.text("progress", Some(at)).into(), Some(watcher))
-        }
-        Err(error) => {
-            let error = error.into();
-            (WatchEvent::End { error }.text("error", None).into(), None)
+/// The body of one watch.
+struct EventStream {
+    watcher: Watcher,
+    gzip: Option<GzipStream>,
+}
+
+impl EventStream {
+    /// The next events, and itself unless it has ended.
+    async fn next(mut self) -> (Bytes, Option<Self>) {
+        let piece = match self.watcher.next().await {
+            Ok(WatchUpdate::Changes(changes)) => match &mut self.gzip {
+                Some(gzip) => gzip.add(changes.deflated(encode).await),
+                None => changes.encoded(encode),
+            },
+            Ok(WatchUpdate::Progress(at)) => {
+                let event = WatchEvent::Progress {
+                    revision: at.complete(),
+                };
+                self.own(event.text("progress", Some(at))).await
+            }
+            Err(error) => {
+                let event = WatchEvent::End {
+                    error: error.into(),
+                };
+                let last = self.own(event.text("error", None)).await;
+                let end = self.gzip.map(GzipStream::finish).unwrap_or_default();
+                return ([last, end].concat().into(), None);
+            }
+        };
+        (piece, Some(self))
+    }
+
+    /// The bytes of an event that no other watch shares.
+    async fn own(&mut self, text: String) -> Bytes {
+        match &mut self.gzip {
+            Some(gzip) => gzip.add(&Deflated::of(text.into()).await),
+            None => text.into(),
         }
     }
 }
