@@ -1,20 +1,25 @@
 //! One large zone: services with many record sets, made one by one, and a site that dies.
 //!
-//! A daemon of its own serves the zone with its provider `local`. There is no rival: a deployment of the
-//! reference asks its provider for each service in turn, once in ten minutes.
+//! A daemon of its own serves the zone with its provider `local`. The rival is gdnsd, which chooses the site at
+//! each query and stores nothing.
 
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use portolan_tests::{Client, Daemon, Port, dig_from};
+use hickory_proto::op::Message;
+use hickory_proto::rr::RecordType;
+use portolan_tests::{Client, Daemon, Port};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
+use crate::any_moment;
 use crate::moves::serve;
+use crate::name_servers::{Rival, Zones};
+use crate::subnet_query::{connect, query, question};
 
 const ZONE: &str = "large.test";
 const SERVICES: usize = 10_000;
@@ -28,13 +33,14 @@ const AT_ONCE: usize = 32;
 /// Where the sites are checked; their records hold these addresses, and one of IPv6 each.
 const SITES: [&str; 2] = ["127.71.0.1", "127.71.0.2"];
 const SITES_V6: [&str; 2] = ["2001:db8::1", "2001:db8::2"];
-/// A client on the line.
-const SUBNET: &str = "203.0.113.0/24";
-const ROUNDS: usize = 3;
+/// The /24 of the clients on the line.
+const SUBNET: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 0);
+const ROUNDS: usize = 7;
 /// What takes longer has failed.
 const GIVES_UP: Duration = Duration::from_secs(600);
 /// Rarely enough to leave the CPU to the daemon.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+const ASK_EVERY: Duration = Duration::from_millis(10);
 
 /// What a large zone costs.
 #[derive(Debug, Serialize)]
@@ -49,6 +55,7 @@ pub(crate) struct Large {
     pub(crate) cpu_s: [f64; 3],
     /// From the death of a site until all services of its line are answered with the other.
     pub(crate) moves_ms: Vec<f64>,
+    pub(crate) gdnsd_ms: Vec<f64>,
     pub(crate) resident_bytes: u64,
 }
 
@@ -63,7 +70,7 @@ pub(crate) async fn measure(directory: &Path) -> Large {
     let _ = fs::remove_dir_all(&home);
     fs::create_dir_all(&home).expect("create the daemon's home");
     let lines = home.join("lines.txt");
-    fs::write(&lines, format!("{DYING} {SUBNET}\n")).expect("write the lines");
+    fs::write(&lines, format!("{DYING} {SUBNET}/24\n")).expect("write the lines");
     let config = format!("[dns]\nlines = {lines:?}\n[dns.rate]\nanswers_per_second = 0\n");
     let mut daemon = Daemon::new(&home.join("member"), 1)
         .config(&config)
@@ -103,7 +110,7 @@ impl Stage {
             tenths.push(cpu());
         }
         let made_s = began.elapsed().as_secs_f64();
-        self.line_is_at(0).await;
+        line_is_at(self.daemon.dns_address(), 0).await;
         self.settled().await;
         let stands_s = began.elapsed().as_secs_f64();
         let cpu_s = [
@@ -112,15 +119,22 @@ impl Stage {
             cpu() - tenths[0],
         ];
 
-        let mut moves_ms = vec![];
+        let gdnsd = gdnsd(home, port).await;
+        let (mut moves_ms, mut gdnsd_ms) = (vec![], vec![]);
         for _ in 0..ROUNDS {
-            let began = Instant::now();
-            dying.kill9();
-            self.line_is_at(1).await;
-            moves_ms.push(began.elapsed().as_secs_f64() * 1e3);
-            dying = serve(SITES[0], port, home);
-            self.line_is_at(0).await;
-            self.settled().await;
+            let servers = [self.daemon.dns_address(), gdnsd.address()];
+            for (server, all_ms) in servers.into_iter().zip([&mut moves_ms, &mut gdnsd_ms]) {
+                any_moment().await;
+                let began = Instant::now();
+                dying.kill9();
+                all_ms.push((line_is_at(server, 1).await - began).as_secs_f64() * 1e3);
+                line_is_at(self.daemon.dns_address(), 1).await;
+                dying = serve(SITES[0], port, home);
+                for server in servers {
+                    line_is_at(server, 0).await;
+                }
+                self.settled().await;
+            }
         }
         Large {
             services: SERVICES,
@@ -129,6 +143,7 @@ impl Stage {
             stands_s,
             cpu_s,
             moves_ms,
+            gdnsd_ms,
             resident_bytes: self.daemon.running().resident_bytes(),
         }
     }
@@ -171,23 +186,6 @@ impl Stage {
         }
     }
 
-    /// Waits until the first, the last and some services between them are answered with this site, and
-    /// then until all are.
-    async fn line_is_at(&self, site: usize) {
-        let (server, began) = (self.daemon.dns_address(), Instant::now());
-        let mut number = 0;
-        while number < SERVICES {
-            let right = answers(server, number, "A") == [SITES[site]]
-                && answers(server, number, "AAAA") == [SITES_V6[site]];
-            match right {
-                true if number == SERVICES - 1 => return,
-                true => number = (number + SERVICES / 20).min(SERVICES - 1),
-                false => tokio::time::sleep(LOOK_EVERY).await,
-            }
-            assert!(began.elapsed() < GIVES_UP, "the line has not moved in time");
-        }
-    }
-
     /// Waits until no change is pending.
     async fn settled(&self) {
         let began = Instant::now();
@@ -202,8 +200,58 @@ impl Stage {
     }
 }
 
-fn answers(server: SocketAddr, number: usize, rtype: &str) -> Vec<String> {
-    dig_from(server, SUBNET, &format!("{}.{ZONE}", name(number)), rtype)
+/// gdnsd cannot check more often than each 2 s, so it believes the first failure.
+async fn gdnsd(home: &Path, port: u16) -> Rival {
+    let [dies, stays] = [0, 1].map(|site| {
+        format!(
+            "{{ plugin => multifo, addrs_v4 => {{ service_types => web, only => {} }},\n\
+             addrs_v6 => {{ service_types => up, only => {} }} }}",
+            SITES[site], SITES_V6[site]
+        )
+    });
+    let plugins = format!(
+        "service_types => {{ web => {{ plugin => http_status, port => {port}, interval => 2, timeout => 1,\n\
+           down_thresh => 1, up_thresh => 1, ok_thresh => 1 }} }}\n\
+         plugins => {{ geoip => {{\n\
+           maps => {{ lines => {{ datacenters => [stays, dies], nets => {{ {SUBNET}/24 => [dies, stays] }} }} }}\n\
+           resources => {{ sites => {{ map => lines, dcmap => {{ dies => {dies}, stays => {stays} }} }} }}\n\
+         }} }}\n"
+    );
+    let records = String::from_iter((0..SERVICES).map(|it| name(it) + " 5 DYNA geoip!sites\n"));
+    let zones = Zones {
+        below: home,
+        names: &[ZONE.to_owned()],
+        hosts: 1,
+    };
+    zones.at_gdnsd_with(1, &plugins, &records).await
+}
+
+/// Waits until all services are answered with this site, and returns when the last wrong answer became right. It begins
+/// with the name that is changed last, so that few queries fall into the move.
+async fn line_is_at(server: SocketAddr, site: usize) -> Instant {
+    let (socket, began) = (connect(server), Instant::now());
+    let mut right_since = began;
+    for number in (0..SERVICES).rev() {
+        while answers(&socket, number, RecordType::A) != [SITES[site]]
+            || answers(&socket, number, RecordType::AAAA) != [SITES_V6[site]]
+        {
+            assert!(began.elapsed() < GIVES_UP, "the line has not moved in time");
+            tokio::time::sleep(ASK_EVERY).await;
+            right_since = Instant::now();
+        }
+    }
+    right_since
+}
+
+fn answers(socket: &UdpSocket, number: usize, rtype: RecordType) -> Vec<String> {
+    let question = question(&format!("{}.{ZONE}.", name(number)), rtype);
+    socket
+        .send(&query(0, &question, IpAddr::V4(SUBNET)))
+        .expect("send a query");
+    let mut reply = [0; 512];
+    let length = socket.recv(&mut reply).expect("an answer");
+    let reply = Message::from_vec(&reply[..length]).expect("a DNS message");
+    reply.answers.iter().map(|it| it.data.to_string()).collect()
 }
 
 fn name(number: usize) -> String {

@@ -45,6 +45,7 @@ mod signed;
 mod sites;
 mod steal;
 mod steer;
+mod subnet_query;
 mod system;
 mod targets;
 mod vendors;
@@ -57,7 +58,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
-use portolan_tests::Etcd;
+use portolan_tests::{Etcd, Process};
 
 use crate::report::{Memory, Report};
 use crate::system::{Name, Operation, System};
@@ -284,7 +285,8 @@ async fn main() {
         memory.push(Memory {
             system: system.name(),
             loaded: system.resident_bytes(),
-            loaded_anonymous: system.anonymous_bytes(),
+            loaded_anonymous: system.bytes(Process::anonymous_bytes),
+            loaded_proportional: system.bytes(Process::proportional_bytes),
             after: 0,
         });
     }

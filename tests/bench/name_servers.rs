@@ -45,14 +45,20 @@ impl Zones<'_> {
     }
 
     pub(crate) async fn at_gdnsd(&self, threads: usize) -> Rival {
+        self.at_gdnsd_with(threads, "", "").await
+    }
+
+    /// With more of a configuration, and more records.
+    pub(crate) async fn at_gdnsd_with(&self, threads: usize, plugins: &str, more: &str) -> Rival {
         self.start("gdnsd", |home, port, records| {
+            let records = &[records, more].concat();
             fs::create_dir(home.join("zones")).expect("create the directory of zones");
             for zone in self.names {
                 fs::write(home.join("zones").join(zone), records).expect("write a zone");
             }
             let text = format!(
                 "options => {{ listen => 127.0.0.1:{port}, udp_threads => {threads}, tcp_threads => 1,\n\
-                 run_dir => {home:?}, state_dir => {home:?} }}\n"
+                 run_dir => {home:?}, state_dir => {home:?} }}\n{plugins}"
             );
             fs::write(home.join("config"), text).expect("write the configuration");
             let mut command = Command::new("gdnsd");

@@ -30,6 +30,8 @@ pub(crate) struct Memory {
     pub(crate) loaded: u64,
     /// Those of them that no file backs: not the program, and no mapped database.
     pub(crate) loaded_anonymous: u64,
+    /// Those of them that are left if a page that the members share counts once.
+    pub(crate) loaded_proportional: u64,
     /// Bytes after all rounds.
     pub(crate) after: u64,
 }
@@ -80,14 +82,16 @@ impl Report {
             system,
             loaded,
             loaded_anonymous,
+            loaded_proportional,
             after,
         } in &self.memory
         {
-            let [loaded, anonymous, after] =
-                [loaded, loaded_anonymous, after].map(|it| *it as f64 / MEBIBYTE);
+            let [loaded, anonymous, once, after] =
+                [loaded, loaded_anonymous, loaded_proportional, after]
+                    .map(|it| *it as f64 / MEBIBYTE);
             println!(
-                "memory of three members, {system}: {loaded:.0} MiB with {} keys ({anonymous:.0} anonymous), \
-                 {after:.0} MiB after all rounds",
+                "memory of three members, {system}: {loaded:.0} MiB with {} keys ({anonymous:.0} anonymous, \
+                 {once:.0} with shared pages once), {after:.0} MiB after all rounds",
                 self.keys
             );
         }
@@ -238,12 +242,13 @@ fn print_large(large: &Large) {
     println!(
         "\none zone with {} services and {} record sets: made in {:.0} s, stands after {:.0} s; CPU \
          {first:.1} s for the first tenth, {last:.1} s for the last, {whole:.0} s until all stood; a dead \
-         site's line moves in {} ms; memory {:.0} MiB",
+         site's line moves in {} ms (gdnsd: {:.0?}); memory {:.0} MiB",
         large.services,
         large.record_sets,
         large.made_s,
         large.stands_s,
         all.join(", "),
+        large.gdnsd_ms,
         large.resident_bytes as f64 / MEBIBYTE,
     );
 }

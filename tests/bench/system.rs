@@ -8,7 +8,7 @@ use portolan_tests::{Cluster, Endpoint, Etcd, Load, Process, Setup};
 /// How many clients load keys.
 const LOADERS: usize = 64;
 
-const VALUE_BYTES: usize = 256;
+pub(crate) const VALUE_BYTES: usize = 256;
 
 /// A running group of three.
 pub(crate) enum System {
@@ -143,18 +143,12 @@ impl System {
 
     /// Resident memory of all members.
     pub(crate) fn resident_bytes(&self) -> u64 {
-        self.processes()
-            .into_iter()
-            .map(Process::resident_bytes)
-            .sum()
+        self.bytes(Process::resident_bytes)
     }
 
-    /// The part of it that no file backs.
-    pub(crate) fn anonymous_bytes(&self) -> u64 {
-        self.processes()
-            .into_iter()
-            .map(Process::anonymous_bytes)
-            .sum()
+    /// One kind of memory, of all members.
+    pub(crate) fn bytes(&self, kind: fn(&Process) -> u64) -> u64 {
+        self.processes().into_iter().map(kind).sum()
     }
 
     /// What makes requests of this kind for the server at `endpoint`.

@@ -1,6 +1,7 @@
 //! What watchers cost the writers: the same writes, in turns with and without them.
 //!
-//! All watchers have one prefix and are at the leader. They read on the cores of the members.
+//! All watchers have one prefix and are at the leader. They read on the cores of the members, and neither decompress
+//! nor parse what they get.
 
 mod bare;
 
@@ -9,14 +10,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use portolan_tests::{Cluster, Connection, Etcd, KeyWatch, Load, Setup};
+use portolan_tests::{Cluster, Connection, Etcd, KeyWatch, Load, Rng, Setup};
 use serde::Serialize;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _};
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::sleep;
 
 use crate::steal::undisturbed;
-use crate::system::{Name, Operation, System};
+use crate::system::{Name, Operation, System, VALUE_BYTES};
 use crate::verdict::{Verdict, at_least, ratios};
 use crate::{Arguments, SETTLE, median, progress};
 
@@ -28,6 +29,12 @@ const CASES: [(usize, u32); 3] = [(1_000, 2), (1_000, 1), (10_000, 3)];
 /// The case that etcd is measured in, too, and the share of the writes that should be left in it.
 const OF_ALL: (usize, u32) = (1_000, 0);
 const GOAL: f64 = 0.6;
+
+#[derive(Clone, Copy)]
+enum Encoding {
+    Plain,
+    Gzip,
+}
 
 /// One case, with a value for each round.
 #[derive(Debug, Default, Serialize)]
@@ -53,15 +60,18 @@ pub(crate) async fn measure(
     ours.load(0..KEYS).await;
     sleep(SETTLE).await;
     for case in CASES {
-        all.push(in_turns(&ours, case, arguments).await);
+        all.push(in_turns(&ours, case, Encoding::Plain, arguments).await);
     }
-    let of_all = in_turns(&ours, OF_ALL, arguments).await;
-    let shares = ratios(&of_all.writes_watched_per_s, &of_all.writes_alone_per_s);
-    let what = format!(
-        "writes beside {} watchers of all of them ÷ without",
-        OF_ALL.0
-    );
-    verdicts.push(at_least(what, GOAL, median(shares.clone())).of_rounds(&shares));
+    for (encoding, how) in [(Encoding::Plain, ""), (Encoding::Gzip, ", gzip")] {
+        let of_all = in_turns(&ours, OF_ALL, encoding, arguments).await;
+        let shares = ratios(&of_all.writes_watched_per_s, &of_all.writes_alone_per_s);
+        let what = format!(
+            "writes beside {} watchers of all of them ÷ without{how}",
+            OF_ALL.0
+        );
+        verdicts.push(at_least(what, GOAL, median(shares.clone())).of_rounds(&shares));
+        all.push(of_all);
+    }
     drop(ours);
     let bound =
         bare::megabytes_per_second(OF_ALL.0, Duration::from_secs_f64(arguments.seconds)).await;
@@ -69,13 +79,14 @@ pub(crate) async fn measure(
 
     let etcd = System::start(Name::Etcd, false, directory).await;
     etcd.load(0..KEYS).await;
-    all.extend([of_all, in_turns(&etcd, OF_ALL, arguments).await]);
+    all.push(in_turns(&etcd, OF_ALL, Encoding::Plain, arguments).await);
     all
 }
 
 async fn in_turns(
     system: &System,
     (watchers, rarity): (usize, u32),
+    encoding: Encoding,
     arguments: &Arguments,
 ) -> Watched {
     let time = Duration::from_secs_f64(arguments.seconds);
@@ -85,8 +96,12 @@ async fn in_turns(
     ));
     // Keys are `key-` and 16 digits.
     let prefix = format!("key-{}", "0".repeat((16 - KEYS.ilog10() + rarity) as usize));
+    let (name, prefix) = match encoding {
+        Encoding::Plain => (system.name(), prefix),
+        Encoding::Gzip => ("gzip", prefix + "&gzip=true"),
+    };
     let mut case = Watched {
-        system: system.name(),
+        system: name,
         keys: KEYS,
         watchers,
         percent_of_writes,
@@ -95,7 +110,10 @@ async fn in_turns(
     for _ in 0..arguments.rounds {
         let endpoint = system.endpoint(system.leader().await);
         let make = system.requests(Operation::Write, &endpoint);
-        let load = Load::new(&endpoint, CLIENTS, move |rng| make(rng.below(KEYS)));
+        let load = Load::new(&endpoint, CLIENTS, move |rng| match encoding {
+            Encoding::Plain => make(rng.below(KEYS)),
+            Encoding::Gzip => with_random_value(make(rng.below(KEYS)), rng),
+        });
         let write = || block_in_place(|| load.measure(WARM_UP, time, || 0.0)).per_second();
         case.writes_alone_per_s.push(undisturbed(write));
         let (mut readers, bytes) = watch(system, &prefix, watchers).await;
@@ -109,6 +127,13 @@ async fn in_turns(
         sleep(WARM_UP).await;
     }
     case
+}
+
+/// Fills the value of a write with hexadecimal digits, which no compressor more than halves.
+fn with_random_value(mut request: Vec<u8>, rng: &mut Rng) -> Vec<u8> {
+    let end = request.len() - r#""}}"#.len();
+    request[end - VALUE_BYTES..end].fill_with(|| b"0123456789abcdef"[rng.below(16) as usize]);
+    request
 }
 
 /// A group that admits enough streams.

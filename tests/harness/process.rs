@@ -117,17 +117,22 @@ impl Process {
 
     /// Resident memory in bytes.
     pub fn resident_bytes(&self) -> u64 {
-        self.memory("VmRSS:")
+        self.memory("status", "VmRSS:")
     }
 
     /// The part of its resident memory that no file backs.
     pub fn anonymous_bytes(&self) -> u64 {
-        self.memory("RssAnon:")
+        self.memory("status", "RssAnon:")
     }
 
-    fn memory(&self, label: &str) -> u64 {
+    /// Resident memory, with its share of the pages that several processes have (PSS).
+    pub fn proportional_bytes(&self) -> u64 {
+        self.memory("smaps_rollup", "Pss:")
+    }
+
+    fn memory(&self, file: &str, label: &str) -> u64 {
         let status =
-            fs::read_to_string(format!("/proc/{}/status", self.id())).expect("read status");
+            fs::read_to_string(format!("/proc/{}/{file}", self.id())).expect("read status");
         let line = status
             .lines()
             .find(|line| line.starts_with(label))

@@ -1,13 +1,15 @@
 //! Queries from random networks. dnsperf sends one client subnet with all of its queries, which would keep the one
 //! lookup in the processor's cache.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use hickory_proto::rr::RecordType;
 use portolan_tests::Process;
 
 use super::database::Database;
 use super::{NAMES, STEERED, ZONE, answer};
+use crate::subnet_query::{connect, query, question};
 
 /// Queries that wait for their answers at any time.
 const WINDOW: u16 = 100;
@@ -20,12 +22,9 @@ pub(super) fn rate(
     database: Database,
     has_data: bool,
 ) -> f64 {
-    let socket = UdpSocket::bind("127.0.0.1:0").expect("bind a socket");
-    socket.connect(server).expect("connect the socket");
-    socket
-        .set_read_timeout(Some(Duration::from_secs(5)))
-        .expect("set a timeout");
-    let names = Vec::from_iter((0..NAMES).map(question));
+    let socket = connect(server);
+    let names =
+        Vec::from_iter((0..NAMES).map(|it| question(&format!("h{it:03}.{ZONE}."), RecordType::A)));
     // Returns the last byte of the right address.
     let send = |id: u16| {
         let number = rand::random_range(0..database.0);
@@ -58,29 +57,4 @@ pub(super) fn rate(
         }
     }
     f64::from(answers) / (process.cpu_seconds() - before)
-}
-
-fn question(name: usize) -> Vec<u8> {
-    let name = format!("h{name:03}.{ZONE}.");
-    let labels = name
-        .split('.')
-        .flat_map(|label| [&[label.len() as u8], label.as_bytes()].concat());
-    labels.chain([0, 1, 0, 1]).collect()
-}
-
-fn query(id: u16, question: &[u8], client: IpAddr) -> Vec<u8> {
-    let subnet = match client {
-        IpAddr::V4(client) => [&[0, 1, 24, 0], &client.octets()[..3]].concat(),
-        IpAddr::V6(client) => [&[0, 2, 48, 0], &client.octets()[..6]].concat(),
-    };
-    let length = subnet.len() as u8;
-    let opt = [0, 0, 41, 4, 208, 0, 0, 0, 0, 0, length + 4, 0, 8, 0, length];
-    [
-        &id.to_be_bytes()[..],
-        &[0, 0, 0, 1, 0, 0, 0, 0, 0, 1],
-        question,
-        &opt,
-        &subnet,
-    ]
-    .concat()
 }
