@@ -20,7 +20,7 @@ pub struct Distance {
 }
 
 impl Distance {
-    /// Puts `delay` between a host and the bridge, in each direction.
+    /// Puts at least `delay` between a host and the bridge, in each direction.
     pub async fn new(network: &Arc<Network>, host: u8, delay: Duration) -> Self {
         let home = TempDir::new().expect("create a temporary directory");
         let (socket, log) = (home.path().join("hub"), home.path().join("log"));
@@ -40,7 +40,8 @@ impl Distance {
 
         let mut wire = Command::new("wirefilter");
         wire.args(["-v", &format!("{}:tap://{}", socket.display(), detour.far)]);
-        wire.args(["-d", &(delay.as_secs_f64() * 1e3).to_string()]);
+        // It accepts fractions of a millisecond, and drops them.
+        wire.args(["-d", &delay.as_micros().div_ceil(1_000).to_string()]);
         let wire = start("a wire (package vde-wirefilter)", wire);
         eventually("the wire is connected", async || {
             Detour::is_open(&detour.far).then_some(()).ok_or("not yet")
