@@ -59,12 +59,6 @@ pub(crate) struct Large {
     pub(crate) resident_bytes: u64,
 }
 
-impl Large {
-    pub(crate) fn slowest_ms(&self) -> f64 {
-        self.moves_ms.iter().copied().fold(0.0, f64::max)
-    }
-}
-
 pub(crate) async fn measure(directory: &Path) -> Large {
     let home = directory.join("large");
     let _ = fs::remove_dir_all(&home);

@@ -304,13 +304,17 @@ async fn main() {
 
     let restart = match systems.pop() {
         Some(System::Portolan(cluster)) if arguments.restart_keys > 0 => {
-            drop(systems);
-            progress(&format!(
-                "restarting a member with {} keys",
-                arguments.restart_keys
-            ));
-            let missing = arguments.keys..arguments.restart_keys.max(arguments.keys);
-            Some(restart::measure(cluster, missing, &mut others).await)
+            let keys = arguments.restart_keys.max(arguments.keys);
+            let at_etcd = match systems.pop() {
+                Some(System::Etcd(etcd)) => {
+                    Some(joining::at_etcd(etcd, arguments.keys..keys).await)
+                }
+                _ => None,
+            };
+            progress(&format!("restarting a member with {keys} keys"));
+            let (restart, cluster) = restart::measure(cluster, arguments.keys..keys).await;
+            others.push(joining::measure(cluster, keys, at_etcd).await);
+            Some(restart)
         }
         _ => None,
     };

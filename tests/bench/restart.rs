@@ -7,9 +7,8 @@ use portolan_tests::Cluster;
 use serde::Serialize;
 use tokio::time::sleep;
 
+use crate::SETTLE;
 use crate::system::System;
-use crate::verdict::Verdict;
-use crate::{SETTLE, joining};
 
 /// More often than [`portolan_tests::eventually`] looks.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
@@ -26,11 +25,8 @@ pub(crate) struct Restart {
     pub(crate) resident_bytes: u64,
 }
 
-pub(crate) async fn measure(
-    cluster: Cluster,
-    missing_keys: Range<u64>,
-    verdicts: &mut Vec<Verdict>,
-) -> Restart {
+/// Also returns the group, which has all keys by then.
+pub(crate) async fn measure(cluster: Cluster, missing_keys: Range<u64>) -> (Restart, Cluster) {
     let keys = missing_keys.end;
     let system = System::Portolan(cluster);
     system.load(missing_keys).await;
@@ -54,13 +50,13 @@ pub(crate) async fn measure(
         .iter()
         .map(|member| member.running().resident_bytes())
         .sum();
-    verdicts.push(joining::measure(cluster, keys).await);
-    Restart {
+    let restart = Restart {
         keys,
         stopped_ms,
         killed_ms,
         resident_bytes,
-    }
+    };
+    (restart, cluster)
 }
 
 /// Milliseconds from the start of the process until `/readyz` answers 200.

@@ -125,7 +125,7 @@ impl System {
         self.leader().await;
     }
 
-    fn processes(&self) -> Vec<&Process> {
+    pub(crate) fn processes(&self) -> Vec<&Process> {
         match self {
             Self::Etcd(etcd) => etcd.processes(),
             Self::Portolan(cluster) => cluster

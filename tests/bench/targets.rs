@@ -2,7 +2,7 @@
 
 use crate::median;
 use crate::plugins::Plugins;
-use crate::report::Report;
+use crate::report::{MEBIBYTE, Report};
 use crate::rounds::{Numbers, Row};
 use crate::secure::Secure;
 use crate::system::Operation;
@@ -134,12 +134,15 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
     if let [etcd, portolan] = &report.memory[..] {
         let share = portolan.loaded as f64 / etcd.loaded as f64;
         let what = format!("memory with {} keys ÷ etcd's", report.keys);
-        verdicts.push(at_most(what, MEMORY, share));
+        let mebibytes = [portolan, etcd].map(|it| (it.system, it.loaded as f64 / MEBIBYTE));
+        verdicts.push(at_most(what, MEMORY, share).beside(mebibytes));
     }
     if let [etcd, portolan] = &report.failovers[..] {
         let (goal_ms, goal_ratio) = FAILOVER;
         verdicts.push(
-            at_most("failover, ms".into(), goal_ms, portolan.median_ms).of_rounds(&portolan.all_ms),
+            at_most("failover, ms".into(), goal_ms, portolan.median_ms)
+                .of_rounds(&portolan.all_ms)
+                .beside([(etcd.system, etcd.median_ms)]),
         );
         let ratio = etcd.median_ms / portolan.median_ms;
         verdicts.push(at_least("etcd's failover ÷ ours".into(), goal_ratio, ratio));
@@ -172,16 +175,21 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
     verdicts.extend(report.plugins.iter().flat_map(of_plugins));
     if let Some(large) = &report.large {
         let what = format!("slowest move of {} record sets, ms", large.record_sets);
-        verdicts.push(at_most(what, LARGE_MOVES_MS, large.slowest_ms()));
+        let slowest = |all_ms: &[f64]| all_ms.iter().copied().fold(0.0, f64::max);
+        verdicts.push(
+            at_most(what, LARGE_MOVES_MS, slowest(&large.moves_ms))
+                .of_rounds(&large.moves_ms)
+                .beside([("gdnsd", slowest(&large.gdnsd_ms))]),
+        );
     }
-    if let [ours, others @ ..] = &report.queries[..] {
-        let fastest = others.iter().map(|it| it.per_second).fold(0.0, f64::max);
-        let ratio = ours.per_second / fastest;
-        verdicts.push(at_least(
-            "queries/s ÷ the fastest other server's".into(),
-            QUERIES,
-            ratio,
-        ));
+    if let [ours, others @ ..] = &report.queries[..]
+        && let Some(fastest) = others
+            .iter()
+            .max_by(|one, other| one.per_second.total_cmp(&other.per_second))
+    {
+        let what = "queries/s ÷ the fastest other server's".into();
+        let verdict = at_least(what, QUERIES, ours.per_second / fastest.per_second);
+        verdicts.push(verdict.beside([ours, fastest].map(|it| (it.server, it.per_second))));
     }
     verdicts.extend(report.growth.iter().flat_map(|it| it.verdicts.clone()));
     verdicts.extend(report.others.clone());
@@ -215,7 +223,8 @@ fn judge_row(
         let ratio = portolan.per_second / etcd.per_second;
         verdicts.push(
             at_least(format!("{name}: rate ÷ etcd's"), goal, ratio)
-                .of_rounds(&ratios(&portolan.rounds, &etcd.rounds)),
+                .of_rounds(&ratios(&portolan.rounds, &etcd.rounds))
+                .beside([portolan, etcd].map(|it| (it.system, it.per_second))),
         );
     }
     let (from_clients, share) = CPU;

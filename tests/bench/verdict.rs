@@ -15,6 +15,8 @@ pub(crate) struct Verdict {
     /// The values of the rounds, in order of size; empty if it is measured once.
     rounds: Vec<f64>,
     met: bool,
+    /// What the same run has measured of rivals; for a ratio, both of its sides.
+    beside: Vec<(&'static str, f64)>,
 }
 
 pub(crate) fn at_least(what: String, goal: f64, measured: f64) -> Verdict {
@@ -32,6 +34,7 @@ pub(crate) fn at_most(what: String, goal: f64, measured: f64) -> Verdict {
         measured,
         rounds: vec![],
         met: measured <= goal,
+        beside: vec![],
     }
 }
 
@@ -42,6 +45,11 @@ impl Verdict {
         self
     }
 
+    pub(crate) fn beside(mut self, figures: impl IntoIterator<Item = (&'static str, f64)>) -> Self {
+        self.beside.extend(figures);
+        self
+    }
+
     fn row(&self) -> String {
         let spread = match self.rounds[..] {
             [least, .., most] => format!("{} to {}", number(least), number(most)),
@@ -49,8 +57,10 @@ impl Verdict {
         };
         let Self { what, goal, .. } = self;
         let met = if self.met { "met" } else { "**missed**" };
+        let figure = |(name, value): &(&str, f64)| format!("{name}: {}", number(*value));
+        let beside = Vec::from_iter(self.beside.iter().map(figure)).join("; ");
         format!(
-            "| {what} | {goal} | {} | {spread} | {met} |\n",
+            "| {what} | {goal} | {} | {spread} | {met} | {beside} |\n",
             number(self.measured)
         )
     }
@@ -78,7 +88,7 @@ pub(crate) fn table(verdicts: &[Verdict], disk: &Disk) -> String {
         .find_map(|line| line.strip_prefix("model name\t: "));
     format!(
         "{} cores ({}); an `fdatasync` takes {:.0} µs.\n\n\
-         | Work | Goal | Measured | Rounds | |\n|---|---|---|---|---|\n{}",
+         | Work | Goal | Measured | Rounds | | In the same run |\n|---|---|---|---|---|---|\n{}",
         available_parallelism().map_or(1, usize::from),
         model.unwrap_or(std::env::consts::ARCH),
         disk.p50_ms * 1e3,

@@ -50,6 +50,13 @@ pub(crate) struct Watched {
     cut_off: usize,
 }
 
+impl Watched {
+    /// The writes beside the watchers ÷ those without, round by round.
+    fn shares(&self) -> Vec<f64> {
+        ratios(&self.writes_watched_per_s, &self.writes_alone_per_s)
+    }
+}
+
 pub(crate) async fn measure(
     directory: &Path,
     arguments: &Arguments,
@@ -62,16 +69,8 @@ pub(crate) async fn measure(
     for case in CASES {
         all.push(in_turns(&ours, case, Encoding::Plain, arguments).await);
     }
-    for (encoding, how) in [(Encoding::Plain, ""), (Encoding::Gzip, ", gzip")] {
-        let of_all = in_turns(&ours, OF_ALL, encoding, arguments).await;
-        let shares = ratios(&of_all.writes_watched_per_s, &of_all.writes_alone_per_s);
-        let what = format!(
-            "writes beside {} watchers of all of them ÷ without{how}",
-            OF_ALL.0
-        );
-        verdicts.push(at_least(what, GOAL, median(shares.clone())).of_rounds(&shares));
-        all.push(of_all);
-    }
+    let plain = in_turns(&ours, OF_ALL, Encoding::Plain, arguments).await;
+    let gzip = in_turns(&ours, OF_ALL, Encoding::Gzip, arguments).await;
     drop(ours);
     let bound =
         bare::megabytes_per_second(OF_ALL.0, Duration::from_secs_f64(arguments.seconds)).await;
@@ -79,7 +78,16 @@ pub(crate) async fn measure(
 
     let etcd = System::start(Name::Etcd, false, directory).await;
     etcd.load(0..KEYS).await;
-    all.push(in_turns(&etcd, OF_ALL, Encoding::Plain, arguments).await);
+    let rival = in_turns(&etcd, OF_ALL, Encoding::Plain, arguments).await;
+    for (case, how) in [(&plain, ""), (&gzip, ", gzip")] {
+        let what = format!(
+            "writes beside {} watchers of all of them ÷ without{how}",
+            OF_ALL.0
+        );
+        let verdict = at_least(what, GOAL, median(case.shares())).of_rounds(&case.shares());
+        verdicts.push(verdict.beside([(rival.system, median(rival.shares()))]));
+    }
+    all.extend([plain, gzip, rival]);
     all
 }
 
@@ -198,11 +206,7 @@ pub(crate) fn print(all: &[Watched]) {
         "         watchers  their share   alone/s  watched/s  ratio (least, most)  sent MB/s  cut off"
     );
     for case in all {
-        let rounds = case
-            .writes_watched_per_s
-            .iter()
-            .zip(&case.writes_alone_per_s);
-        let ratios = rounds.map(|(watched, alone)| watched / alone);
+        let ratios = case.shares().into_iter();
         println!(
             "{:8} {:8} {:10} % {:9.0} {:10.0} {:6.2} ({:5.2}, {:4.2}) {:10.0} {:8}",
             case.system,

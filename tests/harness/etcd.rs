@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use portolan_tls::{Authority, write_certificates};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::client::Client;
@@ -13,6 +14,8 @@ use crate::ports::Port;
 use crate::process::Process;
 use crate::wait::eventually;
 use crate::wire::{Endpoint, http2::grpc_call};
+
+const FOUNDERS: usize = 3;
 
 /// A group of three with etcd's defaults. Dropping it ends them and removes their data.
 #[derive(Debug)]
@@ -30,6 +33,17 @@ struct Member {
     clients: Port,
     peers: Port,
     process: Option<Process>,
+}
+
+impl Member {
+    fn new(number: usize) -> Self {
+        Self {
+            name: format!("etcd-{number}"),
+            clients: Port::reserve(),
+            peers: Port::reserve(),
+            process: None,
+        }
+    }
 }
 
 impl Etcd {
@@ -56,14 +70,8 @@ impl Etcd {
 
     async fn start_with(directory: &Path, is_secure: bool) -> Self {
         let home = TempDir::new_in(directory).expect("create a temporary directory");
-        let member = |number| Member {
-            name: format!("etcd-{number}"),
-            clients: Port::reserve(),
-            peers: Port::reserve(),
-            process: None,
-        };
         let mut etcd = Self {
-            members: (1..=3).map(member).collect(),
+            members: (1..=FOUNDERS).map(Member::new).collect(),
             certificates: is_secure.then(|| certify(home.path())),
             home,
         };
@@ -76,18 +84,13 @@ impl Etcd {
 
     /// Starts the member at `index`, or starts it again on its data.
     pub fn start_member(&mut self, index: usize) {
-        let scheme = match &self.certificates {
-            Some(_) => "https",
-            None => "http",
-        };
-        let url = |port: &Port| format!("{scheme}://{}", port.address());
         let group: Vec<String> = self
             .members
             .iter()
-            .map(|member| format!("{}={}", member.name, url(&member.peers)))
+            .map(|member| format!("{}={}", member.name, self.url(&member.peers)))
             .collect();
-        let member = &mut self.members[index];
-        let (clients, peers) = (url(&member.clients), url(&member.peers));
+        let member = &self.members[index];
+        let (clients, peers) = (self.url(&member.clients), self.url(&member.peers));
         let mut command = program();
         command
             .arg("--data-dir")
@@ -97,7 +100,7 @@ impl Etcd {
             "--initial-cluster",
             &group.join(","),
             "--initial-cluster-state",
-            "new",
+            if index < FOUNDERS { "new" } else { "existing" },
         ]);
         command.args([
             "--listen-client-urls",
@@ -125,7 +128,55 @@ impl Etcd {
             command.arg("--peer-client-cert-auth");
         }
         let log = self.home.path().join(format!("{}.log", member.name));
-        member.process = Some(Process::start(&member.name, command, &log));
+        self.members[index].process = Some(Process::start(&member.name, command, &log));
+    }
+
+    /// Adds a learner as the last member, and waits until it has applied all that the leader had before.
+    pub async fn add_learner(&mut self) {
+        let (leader, index) = (self.leader().await, self.members.len());
+        let learner = Member::new(index + 1);
+        let add = json!({"peerURLs": [self.url(&learner.peers)], "isLearner": true}).to_string();
+        // It refuses until its members have been connected for five seconds.
+        eventually("etcd takes a learner", async || {
+            self.call(leader, "cluster/member/add", &add).await
+        })
+        .await;
+        self.members.push(learner);
+        let applied = async |etcd: &Self, index| {
+            let status = etcd.call(index, "maintenance/status", "{}").await?;
+            let applied = status["raftAppliedIndex"].as_str();
+            applied
+                .and_then(|it| it.parse::<u64>().ok())
+                .ok_or(status.to_string())
+        };
+        let wanted = applied(self, leader).await.expect("the leader's status");
+        self.start_member(index);
+        eventually("etcd's learner has caught up", async || {
+            let has = applied(self, index).await?;
+            (has >= wanted)
+                .then_some(())
+                .ok_or(format!("{has} of {wanted}"))
+        })
+        .await;
+    }
+
+    fn url(&self, port: &Port) -> String {
+        let scheme = if self.is_secure() { "https" } else { "http" };
+        format!("{scheme}://{}", port.address())
+    }
+
+    /// Calls the JSON gateway of the member at `index`.
+    async fn call(&self, index: usize, method: &str, body: &str) -> Result<Value, String> {
+        let mut client = Client::new(self.members[index].clients.address());
+        if let Some(directory) = &self.certificates {
+            client = client.trusting(directory.clone());
+        }
+        let path = format!("/v3/{method}");
+        let reply = client.send("POST", &path, &[], body.to_owned()).await?;
+        match reply.status {
+            200 => Ok(reply.json()),
+            _ => Err(reply.body),
+        }
     }
 
     /// `kill -9` of the member at `index`.
@@ -141,14 +192,7 @@ impl Etcd {
                 if member.process.is_none() {
                     continue;
                 }
-                let mut client = Client::new(member.clients.address());
-                if let Some(directory) = &self.certificates {
-                    client = client.trusting(directory.clone());
-                }
-                let reply = client
-                    .send("POST", "/v3/maintenance/status", &[], "{}")
-                    .await?;
-                let status = reply.json();
+                let status = self.call(index, "maintenance/status", "{}").await?;
                 if status["leader"].as_str().is_none_or(|leader| leader == "0") {
                     return Err(format!("{} knows none", member.name));
                 }

@@ -66,14 +66,14 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
         memory.add("resident", resident / MEBIBYTE);
         memory.add("at most, during a plan", most / MEBIBYTE);
         memory.add("documents as text", live / MEBIBYTE);
-        memory.add("Knot", knot.process.resident_bytes() as f64 / MEBIBYTE);
+        let at_knot = knot.process.resident_bytes() as f64;
+        memory.add("Knot", at_knot / MEBIBYTE);
         if sets == SIZES[2] {
-            let each = |what: &str, bytes: f64| {
-                at_most(format!("{what}, bytes a set"), 600.0, bytes / sets as f64)
-            };
+            let what = "memory of the member that stores and serves them, bytes a set";
+            let [ours, knots] = [resident, at_knot].map(|bytes| bytes / sets as f64);
             verdicts.extend([
                 at_most(format!("plan of {sets} record sets, s"), 20.0, plan).of_rounds(&plans),
-                each("memory of the member that stores and serves them", resident),
+                at_most(what.into(), 600.0, ours).beside([("Knot", knots)]),
             ]);
         }
     }
