@@ -25,6 +25,8 @@ enum DataFinding {
     CaughtUp,
     /// The node has no data any more, and starts again.
     Fresh,
+    /// The node had writes of its own, and has less data now. They may be among what is left.
+    Shortened,
     /// The node had writes of its own, and has copied its master's data since.
     Copied,
     /// The node has copied another server that runs in its master's place.
@@ -72,6 +74,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             DataFinding::Fresh if node.role == Role::Master => node.has_synced = false,
             DataFinding::Fresh => {
                 (node.has_synced, node.synced_at, node.needs_resync) = (false, 0, false);
+            }
+            DataFinding::Shortened => {
+                (node.has_synced, node.synced_at) = (false, 0);
+                node.require_resync();
             }
             DataFinding::Copied => (node.has_synced, node.needs_resync) = (false, false),
             DataFinding::Overwritten | DataFinding::MissesImport | DataFinding::WentBack => {
@@ -148,10 +154,13 @@ fn finding(
         return (node.has_synced && lineage.keys == 0).then_some(DataFinding::WentBack);
     }
     if probe.cluster_state == ClusterState::Outside {
+        let has_less = probe.sequence == 0 || goes_back || was_replaced(node, probe);
         // A node that compares histories writes one entry when it starts, so it is empty at 1.
-        let is_empty = probe.sequence == 0 || goes_back || was_replaced(node, probe);
+        if node.needs_resync && node.role == Role::Slave && probe.sequence > 1 {
+            return has_less.then_some(DataFinding::Shortened);
+        }
         let is_news = node.needs_resync || node.has_synced;
-        return (is_empty && is_news).then_some(DataFinding::Fresh);
+        return (has_less && is_news).then_some(DataFinding::Fresh);
     }
     if node.needs_resync {
         let is_copy = was_replaced(node, probe) && shard.is_followed_by(probe);
@@ -244,6 +253,13 @@ mod tests {
         }
         let forgot = found(&cluster, outside(140), None);
         assert_eq!(forgot, None, "it has lost its topology, not its data");
+        for (now, before) in [(130, Some(3_000)), (120, None)] {
+            assert_eq!(
+                found(&cluster, outside(now), before),
+                Some(DataFinding::Shortened),
+                "less data is not none"
+            );
+        }
     }
 
     #[test]
