@@ -119,7 +119,12 @@ impl<'a> Scene<'a> {
     }
 
     async fn restart_with_less(&mut self, damage: impl FnOnce(&RedisServer)) -> Exposure {
-        self.restart(Remains::Nothing, damage).await
+        // In a sharded cluster, it refuses writes after its start. The logs of Kvrocks can be compared.
+        let remains = match self.testbed.is_sharded() || self.testbed.flavour == Flavour::Kvrocks {
+            true => Remains::Nothing,
+            false => Remains::Hideable,
+        };
+        self.restart(remains, damage).await
     }
 
     async fn restart_from_snapshot(&mut self) -> Exposure {

@@ -3,7 +3,10 @@
 //! A write may be missing only if the master that the incident hit acknowledged it during that incident, and
 //! no living replica had it. Such writes must be within the count of a `writes-lost` event of that shard and
 //! that incident. The one exception is the master's last instant: what it acknowledged after its last probe,
-//! sent to nobody and then lost itself, nobody can count. An event must still say that the master is gone.
+//! sent to nobody and then lost itself, nobody can count. An event must still say that the master is gone, or back.
+//!
+//! A master that takes writes as soon as it is back, and whose files do not name their history, is judged by the number
+//! of its keys. It may stay without as many writes of its last instant as it has taken before that judgement.
 
 #[cfg(test)]
 mod tests;
@@ -52,6 +55,8 @@ pub(crate) enum Remains {
     Countable,
     /// It has lost them, or drops them before anybody can ask. A replica takes over.
     Nothing,
+    /// As [`Remains::Nothing`], unless the writes that it takes after its return hide the loss.
+    Hideable,
     /// It has lost them, and the replicas have lost theirs. It may stay the master.
     NoReplica,
 }
@@ -93,6 +98,12 @@ pub(crate) fn judge(found: Findings, exposure: Option<&Exposure>) -> Result<Verd
         none_of(found.missing, "the incident put none at risk", |_| true)?;
         return Ok(Verdict::default());
     };
+    if exposure.hides(found) {
+        return Ok(Verdict {
+            counted: 0,
+            last_instant: found.missing.len(),
+        });
+    }
     exposure.covers_only(found)?;
 
     let largest = |is_lower_bound| {
@@ -106,15 +117,18 @@ pub(crate) fn judge(found: Findings, exposure: Option<&Exposure>) -> Result<Verd
         // Both count the same writes.
         Remains::Countable => at_least.max(up_to),
         // One counts those before its end, the other those after its return.
-        Remains::Nothing | Remains::NoReplica => at_least + up_to,
+        Remains::Nothing | Remains::Hideable | Remains::NoReplica => at_least + up_to,
     };
     let is_announced = match exposure.remains {
         Remains::Countable => false,
-        Remains::Nothing => found.events.iter().any(|it| exposure.is_failover(it)),
+        // One that has lost nothing but its last instant returns with all that anybody has seen, and stays.
+        Remains::Nothing | Remains::Hideable => found
+            .events
+            .iter()
+            .any(|it| exposure.is_failover(it) || exposure.is_return(it)),
         Remains::NoReplica => !counts.is_empty(),
     };
-    let last_instant = exposure.struck_ms - LAST_INSTANT_MS..=exposure.struck_ms;
-    let must_be_counted = |ack: &Ack| !(is_announced && last_instant.contains(&ack.at_ms));
+    let must_be_counted = |ack: &Ack| !(is_announced && exposure.is_in_last_instant(ack));
     if found
         .missing
         .iter()
@@ -160,9 +174,34 @@ impl Exposure {
         if self.remains != Remains::NoReplica {
             return 0;
         }
-        let between = self.struck_ms + 1..=count.at_ms;
-        let masks = |ack: &&Ack| ack.node == self.master && between.contains(&ack.at_ms);
-        found.acks.iter().filter(masks).count()
+        self.taken_until(count.at_ms, found)
+    }
+
+    /// Whether the master has stayed, and had taken a new write for each missing one when it got its topology again.
+    fn hides(&self, found: Findings) -> bool {
+        let Some(back) = found.events.iter().find(|it| self.is_return(it)) else {
+            return false;
+        };
+        let is_last = |ack: &Ack| ack.node == self.master && self.is_in_last_instant(ack);
+        self.remains == Remains::Hideable
+            && !found.events.iter().any(|it| self.is_failover(it))
+            && found.missing.iter().all(is_last)
+            && found.missing.len() <= self.taken_until(back.at_ms, found) + found.unanswered
+    }
+
+    /// How many writes the master has acknowledged between its return and this time.
+    fn taken_until(&self, at_ms: u64, found: Findings) -> usize {
+        let between = self.struck_ms + 1..=at_ms;
+        let is_taken = |ack: &&Ack| ack.node == self.master && between.contains(&ack.at_ms);
+        found.acks.iter().filter(is_taken).count()
+    }
+
+    fn is_in_last_instant(&self, ack: &Ack) -> bool {
+        (self.struck_ms - LAST_INSTANT_MS..=self.struck_ms).contains(&ack.at_ms)
+    }
+
+    fn is_return(&self, event: &Event) -> bool {
+        event.kind == "topology-pushed" && event.text.contains(&self.master)
     }
 
     fn is_failover(&self, event: &Event) -> bool {

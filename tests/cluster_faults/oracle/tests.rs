@@ -9,6 +9,7 @@ const FAILOVER: (&str, &str) = (
     "failover",
     "10.0.0.5:7000 takes over shard 1 from 10.0.0.4:7000, which 3 of 3 voters cannot reach",
 );
+const BACK: (&str, &str) = ("topology-pushed", "version 4 was given to 10.0.0.4:7000");
 
 /// The master of shard 1 acknowledges the writes 0 to 119, ten a second. It is struck after write 99, when
 /// its replica has those below 50. So its last instant has the writes 80 to 99.
@@ -108,12 +109,14 @@ fn a_master_that_returns_with_its_writes_has_all_of_them_counted() {
 }
 
 #[test]
-fn only_the_last_instant_needs_no_count_and_it_needs_the_failover() {
+fn only_the_last_instant_needs_no_count_and_it_needs_the_failover_or_the_return() {
     let story = Story::new(Remains::Nothing);
     assert_eq!(story.loses(80..100, &[FAILOVER]), verdict(0, 20));
     story.fails(79..100, &[FAILOVER], "count only 0");
     story.fails(80..101, &[FAILOVER], "count only 0");
     story.fails(99..100, &[], "count only 0");
+    assert_eq!(story.loses(99..100, &[BACK]), verdict(0, 1));
+    story.fails(79..100, &[BACK], "count only 0");
     let elsewhere = FAILOVER.1.replace("shard 1", "shard 2");
     story.fails(99..100, &[("failover", &elsewhere)], "count only 0");
 
@@ -132,4 +135,18 @@ fn a_shard_that_goes_back_is_counted_but_for_what_new_writes_hide() {
     let count = [lost("shard 1 has lost at least 20 keys")];
     assert_eq!(story.loses(55..100, &count), verdict(25, 20));
     story.fails(54..100, &count, "count only 25");
+}
+
+#[test]
+fn a_master_that_stays_hides_no_more_than_it_took_before_it_was_judged() {
+    let mut story = Story::new(Remains::Hideable);
+    let exposure = story.exposure.as_mut().unwrap();
+    exposure.copied = (0..100).map(|number| (0, number)).collect();
+    assert_eq!(story.loses(95..100, &[BACK]), verdict(0, 5));
+    story.fails(94..100, &[BACK], "another copy");
+    story.fails(79..80, &[BACK], "another copy");
+    story.fails(99..100, &[], "another copy");
+    story.fails(99..100, &[BACK, FAILOVER], "another copy");
+    story.exposure.as_mut().unwrap().remains = Remains::Nothing;
+    story.fails(99..100, &[BACK], "another copy");
 }
