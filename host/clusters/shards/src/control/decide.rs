@@ -89,6 +89,8 @@ pub(super) struct RoundPlan {
     pub(super) refusals: Vec<(usize, String)>,
     /// Masters whose process is new, and whose data counts from now on.
     pub(super) trusted: Vec<(NodeId, DataReading)>,
+    /// Masters that may have less than their replicas, now or when they return.
+    pub(super) suspects: Vec<NodeId>,
     /// Masters that were restarted, and whose replicas cannot be compared with them yet.
     unchecked: Vec<NodeId>,
     /// Replicas that somebody else has promoted, and that stay so until it is known whether their master is down.
@@ -139,6 +141,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
         notices: vec![],
         refusals: vec![],
         trusted: vec![],
+        suspects: vec![],
         unchecked: vec![],
         undecided: vec![],
         repairs: vec![],

@@ -69,6 +69,8 @@ struct NodeHealth {
     apart: Streak,
     /// Its last answer. A master that was restarted keeps the one before, until its data is checked.
     reading: Option<DataReading>,
+    /// As a master: whether its process may have ended since that answer.
+    is_suspect: bool,
     /// The sequence number in the answer before that.
     before: Option<u64>,
     /// When its sequence number was last seen to change.
@@ -181,6 +183,7 @@ impl ProbeHistory {
             return;
         }
         let health = self.nodes.entry(node.id.clone()).or_default();
+        health.is_suspect = false;
         health.before = health.reading.replace(probe.into()).map(|it| it.sequence);
         if health.before != Some(probe.sequence) {
             health.written_at = Some(self.now);
@@ -227,6 +230,15 @@ impl ProbeHistory {
         }
         let health = self.nodes.entry(id.clone()).or_default();
         (health.reading, health.before) = (Some(reading), None);
+    }
+
+    /// Records that a master may have lost data. That holds until it answers with data that is trusted.
+    pub(super) fn suspect(&mut self, id: &NodeId) {
+        self.nodes.entry(id.clone()).or_default().is_suspect = true;
+    }
+
+    pub(super) fn is_suspect(&self, id: &NodeId) -> bool {
+        self.of(id, |node| node.is_suspect)
     }
 
     fn of<T: Default>(&self, id: &NodeId, read: impl FnOnce(&NodeHealth) -> T) -> T {

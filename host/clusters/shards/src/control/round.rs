@@ -217,6 +217,9 @@ impl<'a> Rounds<'a> {
         for (master, reading) in plan.trusted {
             self.health.trust(&master, reading);
         }
+        for master in &plan.suspects {
+            self.health.suspect(master);
+        }
         for (kind, text) in plan.notices {
             self.health.report_once(kind, text);
         }

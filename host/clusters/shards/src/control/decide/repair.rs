@@ -53,7 +53,7 @@ enum MasterState {
     Sound,
     /// It may have less than its replicas, now or when it returns.
     Suspect,
-    /// It does not answer here, and a majority does not miss it.
+    /// It does not answer here, a majority does not miss it, and nothing has suggested a restart.
     Elsewhere,
     Unknown,
 }
@@ -83,9 +83,12 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
     }
     let cluster = &plan.cluster;
     let is_current = observation.is_settled || cluster.version != inputs.cluster.version;
-    let (mut repairs, mut notices) = (vec![], vec![]);
+    let (mut repairs, mut notices, mut suspects) = (vec![], vec![], vec![]);
     for shard in cluster.probed(&observation.seen) {
         let master_state = master_state(inputs, shard, plan);
+        if master_state == MasterState::Suspect {
+            suspects.extend(shard.master().map(|(master, _)| master.id.clone()));
+        }
         for (node, seen) in shard.nodes() {
             if plan.undecided.contains(&node.id) {
                 continue;
@@ -142,7 +145,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
             repairs.push((node.clone(), repair));
         }
     }
-    plan.repairs = repairs;
+    (plan.repairs, plan.suspects) = (repairs, suspects);
     plan.notices.extend(notices);
 }
 
@@ -161,7 +164,8 @@ fn master_state(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &RoundPl
         (Err(NodeError::Loading | NodeError::Stranger(_)), _) => MasterState::Suspect,
         (Err(_), Some(votes)) if votes.is_majority() => MasterState::Suspect,
         (Err(_), _) if evidence.has_ended => MasterState::Suspect,
-        (Err(_), Some(_)) => MasterState::Elsewhere,
+        // The voters may have reached a new process, whose data nobody has checked.
+        (Err(_), Some(_)) if !inputs.health.is_suspect(&master.id) => MasterState::Elsewhere,
         _ => MasterState::Unknown,
     }
 }

@@ -14,13 +14,15 @@ use crate::group::DownVotes;
 use crate::model::samples::cluster;
 use crate::probed::ProbeResult;
 
-/// A leader whose decisions are always stored, and whose voters agree with it.
+/// A leader whose decisions are always stored.
 struct Leader {
     cluster: Cluster,
     health: ProbeHistory,
     options: ShardsOptions,
     now: Instant,
     comparison: Option<LogComparison>,
+    /// Whether a master that does not answer here listens, and the other voters reach it.
+    is_reached_by_others: bool,
 }
 
 impl Leader {
@@ -42,6 +44,7 @@ impl Leader {
             options: ShardsOptions::default(),
             now,
             comparison: None,
+            is_reached_by_others: false,
         }
     }
 
@@ -60,12 +63,13 @@ impl Leader {
             let compared = shard
                 .replicas()
                 .filter_map(|(it, _)| Some((it.id.clone(), self.comparison?)));
+            let down = if self.is_reached_by_others { 1 } else { 2 };
             Evidence {
-                has_ended: seen.is_err(),
+                has_ended: seen.is_err() && !self.is_reached_by_others,
                 votes: self
                     .health
                     .is_down(&master.id)
-                    .then_some(DownVotes { down: 2, voters: 3 }),
+                    .then_some(DownVotes { down, voters: 3 }),
                 comparisons: compared.collect(),
                 ..Evidence::default()
             }
@@ -88,6 +92,9 @@ impl Leader {
         self.cluster = plan.cluster.clone();
         for (id, reading) in &plan.trusted {
             self.health.trust(id, reading.clone());
+        }
+        for id in &plan.suspects {
+            self.health.suspect(id);
         }
         plan
     }
@@ -159,6 +166,20 @@ fn a_replica_is_held_until_its_master_is_back_with_all_data() {
     let back = leader.round(&[master("second", 103), held(100)]);
     assert_eq!(repairs(&back), [(2, Repair::Release)]);
     assert_eq!((leader.master(), back.events), (1, vec![]));
+}
+
+#[test]
+fn voters_that_reach_a_master_release_its_replicas_only_if_it_was_never_gone() {
+    let mut leader = Leader::of(1);
+    let silent = [gone(), held(100)];
+    leader.round(&silent);
+    leader.is_reached_by_others = true;
+    for _ in 0..5 {
+        assert_eq!(repairs(&leader.round(&silent)), []);
+    }
+
+    leader.rounds(2, &[master("second", 100), replica(true, 100)]);
+    assert_eq!(repairs(&leader.rounds(3, &silent)), [(2, Repair::Release)]);
 }
 
 #[test]
