@@ -177,16 +177,16 @@ impl Exposure {
         self.taken_until(count.at_ms, found)
     }
 
-    /// Whether the master has stayed, and had taken a new write for each missing one when it got its topology again.
+    /// Whether the master has stayed, and had taken a new write for each missing one when it was judged.
     fn hides(&self, found: Findings) -> bool {
-        let Some(back) = found.events.iter().find(|it| self.is_return(it)) else {
-            return false;
-        };
+        // One that has kept its topology leaves no event.
+        let back = found.events.iter().find(|it| self.is_return(it));
+        let judged_ms = back.map_or(self.struck_ms + LAST_INSTANT_MS, |it| it.at_ms);
         let is_last = |ack: &Ack| ack.node == self.master && self.is_in_last_instant(ack);
         self.remains == Remains::Hideable
             && !found.events.iter().any(|it| self.is_failover(it))
             && found.missing.iter().all(is_last)
-            && found.missing.len() <= self.taken_until(back.at_ms, found) + found.unanswered
+            && found.missing.len() <= self.taken_until(judged_ms, found) + found.unanswered
     }
 
     /// How many writes the master has acknowledged between its return and this time.

@@ -145,7 +145,9 @@ fn a_master_that_stays_hides_no_more_than_it_took_before_it_was_judged() {
     assert_eq!(story.loses(95..100, &[BACK]), verdict(0, 5));
     story.fails(94..100, &[BACK], "another copy");
     story.fails(79..80, &[BACK], "another copy");
-    story.fails(99..100, &[], "another copy");
+    story.acks.truncate(110);
+    assert_eq!(story.loses(90..100, &[]), verdict(0, 10));
+    story.fails(89..100, &[], "another copy");
     story.fails(99..100, &[BACK, FAILOVER], "another copy");
     story.exposure.as_mut().unwrap().remains = Remains::Nothing;
     story.fails(99..100, &[BACK], "another copy");
