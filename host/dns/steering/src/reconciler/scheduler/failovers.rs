@@ -110,17 +110,22 @@ impl FailoverDetector {
     pub(super) fn site_changed(&mut self, event: &Event) -> Vec<(String, Priority)> {
         let is_routine = self.is_new_answer(event);
         let snapshot = &mut self.snapshot;
-        let (addresses, weights) = (snapshot.addresses(), snapshot.weights());
+        let code = event.key.strip_prefix(keys::SITES);
+        let code = code.or(event.key.strip_prefix(keys::DETECTED_ADDRESSES));
+        // Only that site is compared: thousands may change in one transaction.
+        let in_records = |snapshot: &SteeringSnapshot| {
+            let site = &snapshot.sites.get(code?)?.document;
+            let addresses = snapshot.addresses_at([site]);
+            let has_any = !addresses.is_empty() || site.weight.is_some();
+            has_any.then(|| (site.code.clone(), addresses, site.weight))
+        };
+        let before = in_records(snapshot);
         snapshot.apply(&event.key, event.record.as_ref());
-        let (new_addresses, new_weights) = (snapshot.addresses(), snapshot.weights());
-        let readdressed = addresses.keys().chain(new_addresses.keys());
-        let readdressed = readdressed.filter(|key| addresses.get(key) != new_addresses.get(key));
-        let reweighted = weights.keys().chain(new_weights.keys());
-        let reweighted = reweighted.filter(|site| weights.get(site) != new_weights.get(site));
-        let sites: BTreeSet<_> = readdressed
-            .map(|(site, _)| site)
-            .chain(reweighted)
-            .collect();
+        let after = in_records(snapshot);
+        if before == after {
+            return vec![];
+        }
+        let sites = BTreeSet::from_iter(before.iter().chain(&after).map(|(code, ..)| code));
         let priority = match event.key.starts_with(keys::DETECTED_ADDRESSES) && !is_routine {
             true => Priority::Failover,
             false => Priority::Change,
