@@ -13,7 +13,7 @@ const APPENDED_BYTES: usize = 512;
 const MEASURED: Duration = Duration::from_secs(3);
 
 /// Appends of 512 bytes to a growing file, each followed by `fdatasync`.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(crate) struct Disk {
     /// Appends per second.
     pub(crate) per_second: f64,

@@ -9,7 +9,8 @@
 //! DNS steering does with many zones and with a large one, how fast it moves a line, how many requests its
 //! providers make of their services, and how many DNS queries the embedded server answers beside BIND, gdnsd, Knot and
 //! PowerDNS, and what plugins and watchers cost.
-//! `--operations steer` measures one of them alone.
+//! `--operations steer` measures one of them alone. The results are written after each part, and one that fails does not
+//! stop the others.
 
 #![forbid(unsafe_code)]
 #![allow(
@@ -26,6 +27,7 @@ mod growth;
 mod idle;
 mod isps;
 mod joining;
+mod keys;
 mod large;
 mod line_data;
 mod masters;
@@ -54,14 +56,17 @@ mod verify;
 mod watch;
 
 use std::fs;
-use std::path::PathBuf;
+use std::panic::AssertUnwindSafe;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use portolan_tests::{Etcd, Process};
+use futures_util::FutureExt as _;
+use portolan_tests::Etcd;
 
-use crate::report::{Memory, Report};
-use crate::system::{Name, Operation, System};
+use crate::report::Report;
+use crate::system::{Name, Operation};
 
 /// The daemon's, for its parts that run in this process.
 #[global_allocator]
@@ -75,7 +80,7 @@ struct Arguments {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Measured seconds per round and workload, after a warm-up.
-    #[arg(long, default_value_t = 5.0)]
+    #[arg(long, default_value_t = 2.0)]
     seconds: f64,
     /// Numbers of clients.
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256])]
@@ -89,7 +94,7 @@ struct Arguments {
     /// Keys that a member of Portolan restarts with; 0 leaves the restart out.
     #[arg(long, default_value_t = 1_000_000)]
     restart_keys: u64,
-    /// A first look: one short round, few keys, one failover.
+    /// A first look: one round, few keys, one failover.
     #[arg(long)]
     quick: bool,
     /// Which systems are measured; ratios need both.
@@ -126,7 +131,6 @@ impl Arguments {
         let mut arguments = Self::parse();
         if arguments.quick {
             arguments.rounds = 1;
-            arguments.seconds = 2.0;
             arguments.keys = 10_000;
             arguments.failovers = 1;
             arguments.restart_keys = 100_000;
@@ -138,6 +142,12 @@ impl Arguments {
     fn workloads(&self) -> impl Iterator<Item = Operation> {
         let operations = self.operations.iter().copied();
         operations.filter(|operation| matches!(operation, Operation::Write | Operation::Read))
+    }
+
+    /// What is measured, in order. The workloads share their groups, so the first one stands for both.
+    fn parts(&self) -> impl Iterator<Item = Operation> {
+        let operations = self.operations.iter().copied();
+        operations.filter(|part| !self.workloads().skip(1).any(|it| it == *part))
     }
 
     fn needs_etcd(&self) -> bool {
@@ -152,13 +162,14 @@ impl Arguments {
 const SETTLE: Duration = Duration::from_secs(3);
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
-async fn main() {
+async fn main() -> ExitCode {
     if cfg!(debug_assertions) {
         eprintln!("note: this is a debug build; its numbers mean nothing. Use `make bench`.");
     }
     let arguments = Arguments::parsed();
     if let Some(address) = &arguments.webhook {
-        return plugin_calls::serve_webhook(address).await;
+        plugin_calls::serve_webhook(address).await;
+        return ExitCode::SUCCESS;
     }
     fs::create_dir_all(&arguments.output).expect("create the output directory");
     let directory = arguments
@@ -166,184 +177,50 @@ async fn main() {
         .canonicalize()
         .expect("the output directory's path");
 
-    let etcd_version = arguments.needs_etcd().then(Etcd::version);
-
     progress("measuring the disk");
-    let disk = disk::measure(&directory);
-
-    let probe = if arguments.operations.contains(&Operation::Probe) {
-        progress("probing twins");
-        Some(probe::measure(&directory).await)
-    } else {
-        None
-    };
-
-    let steer = if arguments.operations.contains(&Operation::Steer) {
-        progress("steering many zones");
-        steer::measure(&directory).await
-    } else {
-        vec![]
-    };
-
-    let moves = if arguments.operations.contains(&Operation::Move) {
-        progress("moving lines");
-        moves::measure(&directory).await
-    } else {
-        vec![]
-    };
-
-    let vendors = if arguments.operations.contains(&Operation::Vendor) {
-        vendors::measure(&directory).await
-    } else {
-        vec![]
-    };
-
-    let large = if arguments.operations.contains(&Operation::Large) {
-        progress("steering one large zone");
-        Some(large::measure(&directory).await)
-    } else {
-        None
-    };
-
-    let queries = if arguments.operations.contains(&Operation::Query) {
-        progress("asking nameservers");
-        queries::measure(&directory).await
-    } else {
-        vec![]
-    };
-
-    let secure = if arguments.operations.contains(&Operation::Secure) {
-        Some(secure::measure(&directory, &arguments).await)
-    } else {
-        None
-    };
-
-    let plugins = if arguments.operations.contains(&Operation::Plugin) {
-        Some(plugins::measure(&directory).await)
-    } else {
-        None
-    };
-
-    let mut others = vec![];
-    let watch = if arguments.operations.contains(&Operation::Watch) {
-        watch::measure(&directory, &arguments, &mut others).await
-    } else {
-        vec![]
-    };
-
-    let growth = if arguments.operations.contains(&Operation::Growth) {
-        Some(growth::measure(&directory, &arguments).await)
-    } else {
-        None
-    };
-
-    if arguments.operations.contains(&Operation::Query) {
-        others.push(signed::measure(&directory).await);
-    }
-    if arguments.operations.contains(&Operation::Verify) {
-        others.push(verify::measure(&directory).await);
-    }
-    if arguments.operations.contains(&Operation::Isp) {
-        others.extend(isps::measure().await);
-    }
-    if arguments.operations.contains(&Operation::Lines) {
-        others.extend(line_data::measure(&directory, arguments.quick).await);
-    }
-    if arguments.operations.contains(&Operation::Everyday) {
-        others.extend(everyday::measure(&directory, arguments.quick).await);
-    }
-    if arguments.operations.contains(&Operation::Idle) {
-        others.extend(idle::measure(&directory).await);
-    }
-    if arguments.operations.contains(&Operation::Sentinel) {
-        others.extend(sentinel::measure(&directory, arguments.quick).await);
-    }
-    if arguments.operations.contains(&Operation::Sites) {
-        others.extend(sites::measure(&directory, arguments.quick).await);
-    }
-    if arguments.operations.contains(&Operation::Pause) {
-        others.push(pauses::measure(&directory, &arguments).await);
-    }
-
-    let mut systems = vec![];
-    if arguments.workloads().next().is_some() {
-        progress("starting the groups");
-        for name in &arguments.systems {
-            systems.push(System::start(*name, false, &directory).await);
+    let etcd_version = arguments.needs_etcd().then(Etcd::version);
+    let mut report = Report::new(arguments.keys, etcd_version, disk::measure(&directory));
+    for part in arguments.parts() {
+        let measured = measure(part, &directory, &arguments, &mut report);
+        // The panic has said why. What the part had started has ended with it.
+        if AssertUnwindSafe(measured).catch_unwind().await.is_err() {
+            report.failed.push(part);
         }
+        report.write(&directory);
     }
-
-    let mut memory = vec![];
-    for system in &systems {
-        progress(&format!(
-            "loading {} keys into {}",
-            arguments.keys,
-            system.name()
-        ));
-        system.load(0..arguments.keys).await;
-        tokio::time::sleep(SETTLE).await;
-        memory.push(Memory {
-            system: system.name(),
-            loaded: system.resident_bytes(),
-            loaded_anonymous: system.bytes(Process::anonymous_bytes),
-            loaded_proportional: system.bytes(Process::proportional_bytes),
-            after: 0,
-        });
-    }
-
-    let rows = rounds::run(&systems, &arguments).await;
-    for (memory, system) in memory.iter_mut().zip(&systems) {
-        memory.after = system.resident_bytes();
-    }
-
-    let mut failovers = vec![];
-    for system in &mut systems {
-        progress(&format!("killing the leader of {}", system.name()));
-        failovers.push(failover::measure(system, arguments.failovers).await);
-    }
-
-    let restart = match systems.pop() {
-        Some(System::Portolan(cluster)) if arguments.restart_keys > 0 => {
-            let keys = arguments.restart_keys.max(arguments.keys);
-            let at_etcd = match systems.pop() {
-                Some(System::Etcd(etcd)) => {
-                    Some(joining::at_etcd(etcd, arguments.keys..keys).await)
-                }
-                _ => None,
-            };
-            progress(&format!("restarting a member with {keys} keys"));
-            let (restart, cluster) = restart::measure(cluster, arguments.keys..keys).await;
-            others.push(joining::measure(cluster, keys, at_etcd).await);
-            Some(restart)
-        }
-        _ => None,
-    };
-
-    let report = Report {
-        etcd_version,
-        disk,
-        rows,
-        memory,
-        failovers,
-        restart,
-        probe,
-        steer,
-        moves,
-        vendors,
-        large,
-        queries,
-        secure,
-        plugins,
-        watch,
-        growth,
-        others,
-        keys: arguments.keys,
-    };
     report.print();
-    let file = directory.join("etcd.json");
-    fs::write(&file, report.to_json()).expect("write the results");
-    fs::write(directory.join("goals.md"), report.to_markdown()).expect("write the table");
     println!("written to {}", directory.display());
+    ExitCode::from(u8::from(!report.failed.is_empty()))
+}
+
+/// Adds one part to the report.
+async fn measure(part: Operation, directory: &Path, arguments: &Arguments, report: &mut Report) {
+    progress(&format!("the part {part}"));
+    let (others, quick) = (&mut report.others, arguments.quick);
+    match part {
+        Operation::Write | Operation::Read => keys::measure(directory, arguments, report).await,
+        Operation::Probe => report.probe = Some(probe::measure(directory).await),
+        Operation::Steer => report.steer = steer::measure(directory).await,
+        Operation::Move => report.moves = moves::measure(directory).await,
+        Operation::Vendor => report.vendors = vendors::measure(directory).await,
+        Operation::Large => report.large = Some(large::measure(directory).await),
+        Operation::Query => {
+            report.queries = queries::measure(directory).await;
+            others.push(signed::measure(directory).await);
+        }
+        Operation::Secure => report.secure = Some(secure::measure(directory, arguments).await),
+        Operation::Plugin => report.plugins = Some(plugins::measure(directory).await),
+        Operation::Watch => report.watch = watch::measure(directory, arguments, others).await,
+        Operation::Growth => report.growth = Some(growth::measure(directory, arguments).await),
+        Operation::Isp => others.extend(isps::measure().await),
+        Operation::Verify => others.push(verify::measure(directory).await),
+        Operation::Lines => others.extend(line_data::measure(directory, quick).await),
+        Operation::Everyday => others.extend(everyday::measure(directory, quick).await),
+        Operation::Idle => others.extend(idle::measure(directory).await),
+        Operation::Sentinel => others.extend(sentinel::measure(directory, quick).await),
+        Operation::Sites => others.extend(sites::measure(directory, quick).await),
+        Operation::Pause => others.push(pauses::measure(directory, arguments).await),
+    }
 }
 
 /// A line on stderr, so that stdout holds the tables alone.

@@ -1,5 +1,8 @@
 //! The results, as tables and as JSON.
 
+use std::fs;
+use std::path::Path;
+
 use serde::Serialize;
 use serde_json::json;
 
@@ -15,6 +18,7 @@ use crate::restart::Restart;
 use crate::rounds::{Numbers, Row};
 use crate::secure::Secure;
 use crate::steer::Steer;
+use crate::system::Operation;
 use crate::targets::{PROBES, judge};
 use crate::vendors::{Effort, Manners};
 use crate::verdict::{Verdict, table};
@@ -37,7 +41,7 @@ pub(crate) struct Memory {
 }
 
 /// Everything that was measured.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(crate) struct Report {
     pub(crate) keys: u64,
     /// `None` if etcd has not run.
@@ -60,12 +64,25 @@ pub(crate) struct Report {
     /// What has no figures but its verdict.
     #[serde(skip)]
     pub(crate) others: Vec<Verdict>,
+    /// The parts that have not come to their end.
+    pub(crate) failed: Vec<Operation>,
 }
 
 impl Report {
-    pub(crate) fn to_json(&self) -> String {
+    pub(crate) fn new(keys: u64, etcd_version: Option<String>, disk: Disk) -> Self {
+        Self {
+            keys,
+            etcd_version,
+            disk,
+            ..Self::default()
+        }
+    }
+
+    /// Writes all figures, and the table of goals.
+    pub(crate) fn write(&self, directory: &Path) {
         let whole = json!({"measured": self, "targets": judge(self)});
-        format!("{whole:#}\n")
+        fs::write(directory.join("etcd.json"), format!("{whole:#}\n")).expect("write the results");
+        fs::write(directory.join("goals.md"), self.to_markdown()).expect("write the table");
     }
 
     pub(crate) fn print(&self) {
@@ -137,11 +154,7 @@ impl Report {
     fn print_rows(&self) {
         println!("\nper system: operations/s (p50/p99 ms; CPU seconds per 10,000 operations)");
         for row in &self.rows {
-            print!(
-                "{:<6}{:>4}",
-                format!("{:?}", row.operation).to_lowercase(),
-                row.clients
-            );
+            print!("{:<6}{:>4}", row.operation, row.clients);
             for numbers in &row.systems {
                 print!("   {} {:<30}", numbers.system, rate(numbers));
             }
@@ -169,8 +182,10 @@ impl Report {
     }
 
     /// The table of goals.
-    pub(crate) fn to_markdown(&self) -> String {
-        let table = table(&judge(self), &self.disk);
+    fn to_markdown(&self) -> String {
+        let failure = |part| format!("| the part `{part}` | | | | **failed** | |\n");
+        let mut table = table(&judge(self), &self.disk);
+        table.extend(self.failed.iter().map(failure));
         match &self.etcd_version {
             Some(version) => format!("Beside etcd {version}, over gRPC. {table}"),
             None => table,

@@ -1,14 +1,12 @@
 //! How long a member with much data takes from its start until it is ready.
 
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use portolan_tests::Cluster;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use crate::SETTLE;
-use crate::system::System;
+use crate::{SETTLE, progress};
 
 /// More often than [`portolan_tests::eventually`] looks.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
@@ -25,38 +23,31 @@ pub(crate) struct Restart {
     pub(crate) resident_bytes: u64,
 }
 
-/// Also returns the group, which has all keys by then.
-pub(crate) async fn measure(cluster: Cluster, missing_keys: Range<u64>) -> (Restart, Cluster) {
-    let keys = missing_keys.end;
-    let system = System::Portolan(cluster);
-    system.load(missing_keys).await;
-    let System::Portolan(mut cluster) = system else {
-        unreachable!("it was made one above")
-    };
-
+/// The group has just got its last key.
+pub(crate) async fn measure(cluster: &mut Cluster, keys: u64) -> Restart {
+    progress(&format!("restarting a member with {keys} keys"));
     let follower = cluster.follower().await;
     cluster.members[follower].kill9();
-    let killed_ms = start(&mut cluster, follower).await;
+    let killed_ms = start(cluster, follower).await;
     sleep(SETTLE).await;
     let status = cluster.members[follower].stop().await;
     assert!(
         status.success(),
         "the member ended with {status} after SIGTERM"
     );
-    let stopped_ms = start(&mut cluster, follower).await;
+    let stopped_ms = start(cluster, follower).await;
     sleep(SETTLE).await;
     let resident_bytes = cluster
         .members
         .iter()
         .map(|member| member.running().resident_bytes())
         .sum();
-    let restart = Restart {
+    Restart {
         keys,
         stopped_ms,
         killed_ms,
         resident_bytes,
-    };
-    (restart, cluster)
+    }
 }
 
 /// Milliseconds from the start of the process until `/readyz` answers 200.

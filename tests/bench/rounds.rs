@@ -26,7 +26,7 @@ pub(crate) struct Row {
 impl Row {
     /// The operation and the number of clients, as in `write × 64`.
     pub(crate) fn name(&self) -> String {
-        format!("{:?} × {}", self.operation, self.clients).to_lowercase()
+        format!("{} × {}", self.operation, self.clients)
     }
 }
 
@@ -84,7 +84,7 @@ pub(crate) async fn in_turns(
     clients: usize,
     arguments: &Arguments,
 ) -> Row {
-    progress(&format!("{operation:?} with {clients} clients"));
+    progress(&format!("{operation} with {clients} clients"));
     let mut measured: Vec<Vec<Measured>> = systems.iter().map(|_| vec![]).collect();
     for round in 0..arguments.rounds {
         let mut turns: Vec<usize> = (0..systems.len()).collect();

@@ -1,5 +1,6 @@
 //! One interface to both groups.
 
+use std::fmt;
 use std::ops::Range;
 use std::path::Path;
 
@@ -65,6 +66,12 @@ pub(crate) enum Operation {
     Sites,
     /// Members stand still for moments, for an hour. Only on request.
     Pause,
+}
+
+impl fmt::Display for Operation {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.pad(&format!("{self:?}").to_lowercase())
+    }
 }
 
 impl System {
