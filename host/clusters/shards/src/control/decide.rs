@@ -101,6 +101,16 @@ pub(super) struct RoundPlan {
 }
 
 impl RoundPlan {
+    /// Notes for the next rounds whose data counts, and whose may be lost.
+    pub(super) fn record_in(&self, health: &mut ProbeHistory) {
+        for (master, reading) in &self.trusted {
+            health.trust(master, reading.clone());
+        }
+        for master in &self.suspects {
+            health.suspect(master);
+        }
+    }
+
     /// Keeps only what is right although the cluster could not be stored.
     pub(super) fn fall_back(&mut self, stored: &Cluster) {
         let is_same = self.cluster.version == stored.version;

@@ -214,12 +214,7 @@ impl<'a> Rounds<'a> {
                 }
             }
         }
-        for (master, reading) in plan.trusted {
-            self.health.trust(&master, reading);
-        }
-        for master in &plan.suspects {
-            self.health.suspect(master);
-        }
+        plan.record_in(&mut self.health);
         for (kind, text) in plan.notices {
             self.health.report_once(kind, text);
         }

@@ -90,12 +90,7 @@ impl Leader {
             differing: &[],
         });
         self.cluster = plan.cluster.clone();
-        for (id, reading) in &plan.trusted {
-            self.health.trust(id, reading.clone());
-        }
-        for id in &plan.suspects {
-            self.health.suspect(id);
-        }
+        plan.record_in(&mut self.health);
         plan
     }
 
