@@ -17,6 +17,8 @@ use crate::stage::{CLUSTER, RealStage};
 
 mod new_group;
 
+/// The old key is dropped after a second.
+pub(crate) const QUICK_ROTATION: &str = "[key]\nkeep_old_ms = 1000\n";
 const ZONE: &str = "example.com";
 const KEY_ID: &str = "LTAI-of-a-test";
 const SECRET: &str = "the-secret-of-a-test-account";
@@ -233,7 +235,7 @@ pub(crate) async fn rotated(client: &Client) -> Value {
 #[tokio::test]
 async fn the_key_is_rotated_while_writes_go_on_and_the_old_one_is_gone() {
     let mut group = Cluster::start_with(Setup {
-        config: "[key]\nkeep_old_ms = 1000\n".into(),
+        config: QUICK_ROTATION.into(),
         plugins: Some(built_plugins()),
         ..Setup::default()
     })

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::access::{Ran, ran};
+use crate::backup::{QUICK_ROTATION, rotated};
 use crate::plugin_authors::started;
 use crate::plugin_trust::{ask, changed};
 
@@ -130,7 +131,7 @@ async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
         Front::start(Wecom::default()).await,
     );
     let (url, wecom) = (robot.url(), built_plugins().join("wecom.wasm"));
-    let member = member(home.path(), "", &[&wecom]).await;
+    let member = member(home.path(), QUICK_ROTATION, &[&wecom]).await;
     let (client, server) = (member.client(), member.address());
     let shell = [("PORTOLAN_SERVER", &*server), ("KEY", Wecom::KEY)];
     set(
@@ -179,6 +180,7 @@ async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
 
     // It survives a new key, and an export and an apply. Nothing shows its credential.
     ask(&member, "key rotate").await.done();
+    rotated(&client).await;
     let (state, webhook) = (home.path().join("state.yaml"), client.get(OPS).await.json());
     let mut shown = ask(&member, "export").await.done();
     fs::write(&state, &shown).unwrap();

@@ -9,6 +9,7 @@ use portolan_tests::{
 use serde_json::json;
 
 use super::{CONFIG, in_sync, want_accepted};
+use crate::backup::{QUICK_ROTATION, rotated};
 use crate::command_line::portolan;
 
 const ZONE: &str = "example.com";
@@ -57,7 +58,7 @@ async fn a_record_is_written_through_a_proxy_after_the_file_of_credentials_was_r
     write("proxy.json", &json!({"login": LOGIN}).to_string());
     write("sts.json", &assume_role(&vendor, "first"));
     let group = Cluster::start_with(Setup {
-        config: format!("{CONFIG}\n[sandbox]\ncredentials_dir = \"{dir}\"\n"),
+        config: format!("{CONFIG}\n{QUICK_ROTATION}[sandbox]\ncredentials_dir = \"{dir}\"\n"),
         plugins: Some(built_plugins()),
         members: Some(1),
         ..Setup::default()
@@ -109,6 +110,7 @@ async fn a_record_is_written_through_a_proxy_after_the_file_of_credentials_was_r
 
     // The secrets outlast a new key of the group. An export has everything, and a file can give the login again.
     run(&group, "key rotate").await;
+    rotated(&client).await;
     let shown = run(&group, "dns provider show ali --json").await;
     let exported = run(&group, "export").await;
     for field in [
