@@ -8,11 +8,12 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use portolan_tests::{
     Client, Cluster, Daemon, Flavour, Port, Process, RedisOptions, RedisServer, Setup, eventually,
 };
+use portolan_types::now_ms;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -282,12 +283,6 @@ pub(crate) fn serve(address: &str, port: u16, home: &Path) -> Process {
 /// An address without its port.
 fn host(addr: &str) -> &str {
     addr.rsplit_once(':').expect("host:port").0
-}
-
-fn now_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let ms = now.expect("after 1970").as_millis();
-    u64::try_from(ms).expect("before the year 500 million")
 }
 
 fn ms(duration: Duration) -> f64 {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_tests::{Client, Daemon, PowerDns, built_plugins, eventually};
+use portolan_types::now_ms;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
@@ -84,7 +85,8 @@ async fn steer(
 ) -> Steer {
     let home = directory.join("steer");
     let _ = fs::remove_dir_all(&home);
-    let mut daemon = Daemon::new(&home, 1).config(CONFIG);
+    // If no member answered queries, that finding would be stored for each zone of `local`.
+    let mut daemon = Daemon::new(&home, 1).config(CONFIG).with_dns();
     if server.is_some() {
         daemon = daemon.plugins(&built_plugins());
     }
@@ -98,10 +100,12 @@ async fn steer(
     stage.bind(binding).await;
     let began = Instant::now();
     stage.want_all().await;
-    stage.in_sync().await;
+    stage.in_sync(0).await;
     let first_apply_ms = ms_since(began);
     let loaded = stage.resident_bytes();
 
+    // PowerDNS refuses some of the first changes. The next round of such a zone ends its backoff, which is stored.
+    stage.in_sync(now_ms()).await;
     // The audit of the last requests is still being written.
     tokio::time::sleep(SETTLE).await;
     stage.stays_quiet().await;
@@ -164,11 +168,14 @@ impl Stage {
         }
     }
 
-    async fn in_sync(&self) {
+    /// Waits until a round after this time has found each zone in sync.
+    async fn in_sync(&self, since_ms: u64) {
         eventually("all zones are in sync", async || {
             let status = self.client.get("/api/v1/dns/status").await.json();
             let zones = status["zones"].as_array().cloned().unwrap_or_default();
-            let left = zones.iter().filter(|zone| zone["state"] != "in-sync");
+            let left = zones.iter().filter(|zone| {
+                zone["state"] != "in-sync" || zone["last_good_ms"].as_u64() < Some(since_ms)
+            });
             match (zones.len(), left.count()) {
                 (ZONES, 0) => Ok(()),
                 (_, left) => Err(format!("{left} are left")),

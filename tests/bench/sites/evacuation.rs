@@ -92,8 +92,9 @@ impl Installation {
     async fn time(&self, direction: &str, to: Site) -> (Duration, Duration) {
         let sites = &self.sites;
         sleep(SETTLE).await;
+        let started = Instant::now();
         let writers = Writers::start(&self.databases, INTERVAL).await;
-        let began = Instant::now();
+        let (served, began) = (started.elapsed(), Instant::now());
         let id = sites.propose(Site::East, direction, &json!({})).await;
         sites.act(id, "apply").await;
         let plan = sites.plan_is(id, "done").await;
@@ -111,8 +112,9 @@ impl Installation {
         for database in &self.databases {
             database.is_at(to).await;
         }
-        let stalls = reports.iter().map(|(shard, it)| (it.longest_gap, shard));
-        let (stall, shard) = stalls.max().expect("a shard");
+        let slowest = reports.iter().max_by_key(|(_, it)| it.longest_gap);
+        let (shard, report) = slowest.expect("a shard");
+        let (stall, (put_off, why)) = (report.longest_gap, &report.longest_wait);
         let steps = plan["steps"]
             .as_array()
             .expect("a list")
@@ -126,7 +128,8 @@ impl Installation {
                 )
             });
         progress(&format!(
-            "{direction}: {took:.1?} ({}); {shard} stalled for {stall:.2?}, and the report says {} ms",
+            "{direction}: {took:.1?} ({}); {shard} stalled for {stall:.2?} (put off for {put_off:.2?}: {why}; \
+             all were served {served:.2?} after their start), and the report says {} ms",
             Vec::from_iter(steps).join(", "),
             plan["report"]["longest_stall"]["duration_ms"],
         ));

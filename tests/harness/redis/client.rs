@@ -90,6 +90,8 @@ pub struct ClusterClient {
     connections: BTreeMap<String, RespClient>,
     /// Which node to ask for the slots next: one that is stale must not be the only source.
     next_source: usize,
+    /// How long a command was put off at most, and the last reason for that.
+    pub(super) longest_wait: (Duration, String),
 }
 
 impl ClusterClient {
@@ -104,6 +106,7 @@ impl ClusterClient {
             ranges: Vec::new(),
             connections: BTreeMap::new(),
             next_source: 0,
+            longest_wait: Default::default(),
         }
     }
 
@@ -275,6 +278,9 @@ impl ClusterClient {
                     Next::Wait(reason) => reason,
                 },
             };
+            if start.elapsed() > self.longest_wait.0 {
+                self.longest_wait = (start.elapsed(), objection.clone());
+            }
             if start.elapsed() > self.patience {
                 return Err(SetError::Refused(objection));
             }

@@ -229,6 +229,7 @@ impl Writer {
             lane.gap.close();
             report.longest_slot_gap = report.longest_slot_gap.max(lane.gap.longest);
         }
+        report.longest_wait = self.client.longest_wait;
         report
     }
 

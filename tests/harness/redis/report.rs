@@ -29,6 +29,8 @@ pub struct LoadReport {
     /// The longest time in which some slot that is written to had no acknowledged write: how long the
     /// clients of one shard had to wait, where the others went on.
     pub longest_slot_gap: Duration,
+    /// How long a write was put off at most, and the last reason for that.
+    pub longest_wait: (Duration, String),
     /// By key.
     pub keys: BTreeMap<String, KeyHistory>,
 }
@@ -99,6 +101,7 @@ impl LoadReport {
         for (error, count) in other.errors {
             *self.errors.entry(error).or_default() += count;
         }
+        self.longest_wait = other.longest_wait.max(self.longest_wait.clone());
         self.keys.extend(other.keys);
     }
 }
