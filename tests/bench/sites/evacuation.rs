@@ -92,9 +92,8 @@ impl Installation {
     async fn time(&self, direction: &str, to: Site) -> (Duration, Duration) {
         let sites = &self.sites;
         sleep(SETTLE).await;
-        let started = Instant::now();
         let writers = Writers::start(&self.databases, INTERVAL).await;
-        let (served, began) = (started.elapsed(), Instant::now());
+        let began = Instant::now();
         let id = sites.propose(Site::East, direction, &json!({})).await;
         sites.act(id, "apply").await;
         let plan = sites.plan_is(id, "done").await;
@@ -128,8 +127,8 @@ impl Installation {
                 )
             });
         progress(&format!(
-            "{direction}: {took:.1?} ({}); {shard} stalled for {stall:.2?} (put off for {put_off:.2?}: {why}; \
-             all were served {served:.2?} after their start), and the report says {} ms",
+            "{direction}: {took:.1?} ({}); {shard} stalled for {stall:.2?} (put off for {put_off:.2?}: {why}), \
+             and the report says {} ms",
             Vec::from_iter(steps).join(", "),
             plan["report"]["longest_stall"]["duration_ms"],
         ));

@@ -153,6 +153,11 @@ impl ClusterLoad {
         .await;
     }
 
+    /// Counts the longest gap of all writers from now on.
+    pub(crate) fn forget_gap(&self) {
+        *self.shared.gap.lock().expect("no writer panicked") = Gap::new();
+    }
+
     /// Stops the writers and returns the outcomes of their writes.
     pub async fn stop(mut self) -> LoadReport {
         self.shared.stop.store(true, Ordering::Relaxed);

@@ -153,6 +153,8 @@ impl Writers {
             }
         }
         writers.are_served().await;
+        // In its first seconds, a master of a new Valkey cluster may say that the cluster is down.
+        writers.0.iter().for_each(|(_, _, load)| load.forget_gap());
         writers
     }
 
