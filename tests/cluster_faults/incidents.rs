@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_tests::{CLUSTER, Flavour, RedisServer, Rng, eventually};
+use portolan_types::now_ms;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
@@ -12,7 +13,7 @@ use crate::damage::{Snapshot, cut_log, empty};
 use crate::oracle::{Exposure, LAST_INSTANT_MS, Remains};
 use crate::plan::{Fault, Incident, SHARDS, pick};
 use crate::testbed::{MEMBER_HOSTS, Shard, Testbed, host_of};
-use crate::writers::{WriteId, now_ms, redirection};
+use crate::writers::{WriteId, redirection};
 
 /// Writes go on for so long where some of them must be older than a master's last instant.
 const BEYOND_LAST_INSTANT: Duration = Duration::from_millis(LAST_INSTANT_MS + 400);

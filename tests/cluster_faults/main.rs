@@ -30,9 +30,9 @@ use std::time::{Duration, Instant};
 use plan::{Fault, Schedule};
 use portolan_engine::ClusterMode;
 use portolan_tests::{Flavour, lacks_kvrocks};
+use portolan_types::now_ms;
 use tally::Tally;
 use testbed::Testbed;
-use writers::now_ms;
 
 /// The seed of the short schedule, unless `PORTOLAN_FAULTS_SEED` names another.
 const SHORT_SEED: u64 = 1;

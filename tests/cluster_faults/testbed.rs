@@ -8,11 +8,12 @@ use std::sync::Arc;
 use portolan_tests::{
     CLUSTER, Flavour, ManagedCluster, Network, RedisOptions, RedisServer, Setup, eventually,
 };
+use portolan_types::now_ms;
 use serde_json::{Value, json};
 
 use crate::oracle::Event;
 use crate::plan::Schedule;
-use crate::writers::{Seeds, Writers, now_ms};
+use crate::writers::{Seeds, Writers};
 
 pub(crate) const MEMBER_HOSTS: Range<u8> = 0..3;
 /// Two nodes for each shard, and a second replica for the first.

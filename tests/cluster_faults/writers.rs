@@ -8,9 +8,10 @@ use std::mem::take;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use portolan_tests::{Resp, RespClient, Rng, eventually, hash_slot, master_named_by};
+use portolan_types::now_ms;
 use tokio::sync::{RwLock, RwLockWriteGuard};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -370,10 +371,4 @@ pub(crate) fn redirection(refusal: &str) -> Option<&str> {
         ["MOVED" | "ASK", _slot, node] => Some(node),
         _ => None,
     }
-}
-
-/// Milliseconds since 1970.
-pub(crate) fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    since.as_millis().try_into().unwrap()
 }
