@@ -27,23 +27,26 @@ const DATA: &str = "member.tar.gz";
 /// What is in it, as JSON.
 const CONTENTS: &str = "contents.json";
 /// The most bytes that the fixtures of a release may have.
-const MOST_BYTES: u64 = 300 << 10;
+const MOST_BYTES: u64 = 400 << 10;
 
 /// Rows of the space `system` that are about the member itself, and change whenever it starts.
 const OWN_ROWS: [&str; 2] = ["runs/", "tls/members/"];
 
 /// What the API answers from documents.
-const ANSWERS: [&str; 19] = [
+const ANSWERS: [&str; 28] = [
     "/read-all",
     "/api/v1/access/roles",
     "/api/v1/access/tokens",
     "/api/v1/audit?limit=1000",
     "/api/v1/dns/events",
+    "/api/v1/dns/line-lookup?address=203.0.113.7",
+    "/api/v1/dns/line-sources",
     "/api/v1/dns/providers",
     "/api/v1/dns/services",
     "/api/v1/dns/sites",
     "/api/v1/dns/webhooks",
     "/api/v1/dns/zones/example.com/records",
+    "/api/v1/dns/zones/example.test/dnssec",
     "/api/v1/dns/zones/example.test/history",
     "/api/v1/dns/zones/example.test/records",
     "/api/v1/key",
@@ -53,6 +56,12 @@ const ANSWERS: [&str; 19] = [
     "/api/v1/namespaces/ns/clusters/c/plans",
     "/api/v1/namespaces/ns/clusters/c/settings",
     "/api/v1/namespaces/ns/clusters/c?secrets=true",
+    "/api/v1/namespaces/ns/clusters/set/events",
+    "/api/v1/namespaces/ns/clusters/set?secrets=true",
+    "/api/v1/site-credentials",
+    "/api/v1/site-hooks",
+    "/api/v1/site-plans",
+    "/api/v1/site-windows",
 ];
 
 /// Fields that depend on more than the document: on what members observe, on their options, or on the time.
@@ -67,6 +76,21 @@ const OBSERVED: [&str; 10] = [
     "state",
     "trouble",
     "used_ms",
+];
+
+/// Fields that change with the date, or with the checks of the first seconds. New fixtures leave them out, too.
+const PASSING: [&str; 11] = [
+    "can_be_confirmed",
+    "down_addresses",
+    "figures",
+    "health",
+    "next",
+    "next_ms",
+    "phase",
+    "policy_status",
+    "silent_members",
+    "troubles",
+    "until_ms",
 ];
 
 /// By space and key: the value, and the revisions at which it was created and last changed.
@@ -130,7 +154,7 @@ async fn answers(release: &Path, paths: &[&str], token: &str) -> BTreeMap<String
         let reply = client.get(path).await;
         assert_eq!(reply.status, 200, "{path}: {}", reply.complaint());
         let mut answer = reply.json();
-        drop_observed(&mut answer);
+        drop_fields(&mut answer, &OBSERVED);
         answers.insert((*path).to_owned(), answer);
     }
     let key = client.get("/api/v1/key").await.json();
@@ -154,17 +178,17 @@ async fn answers(release: &Path, paths: &[&str], token: &str) -> BTreeMap<String
     answers
 }
 
-fn drop_observed(answer: &mut Value) {
+fn drop_fields(answer: &mut Value, names: &[&str]) {
     match answer {
         Value::Object(fields) => {
             // Rates and scores are not exact in JSON.
-            fields.retain(|name, value| !OBSERVED.contains(&name.as_str()) && !value.is_f64());
-            fields.values_mut().for_each(drop_observed);
+            fields.retain(|name, value| !names.contains(&name.as_str()) && !value.is_f64());
+            fields.values_mut().for_each(|it| drop_fields(it, names));
         }
         Value::Array(items) => {
             // The roles that every group has belong to the release.
             items.retain(|item| item["built_in"] != true);
-            items.iter_mut().for_each(drop_observed);
+            items.iter_mut().for_each(|it| drop_fields(it, names));
         }
         _ => {}
     }
@@ -239,14 +263,20 @@ async fn this_release_has_fixtures_of_its_data() {
     }
     assert!(
         !is_there,
-        "{} is frozen; if portolan {RELEASE} was never released, remove it first",
+        "{} is frozen: a new release needs a new version",
         release.display()
     );
     let home = TempDir::new().unwrap();
     let kept = data::leave(&home.path().join(DATA)).await;
     // What differs between two starts is no document.
     let once = answers(home.path(), &ANSWERS, &kept.token).await;
-    let again = answers(home.path(), &ANSWERS, &kept.token).await;
+    let mut again = answers(home.path(), &ANSWERS, &kept.token).await;
+    for (path, answer) in &mut again {
+        // A hook has a phase, too.
+        if path != "/api/v1/site-hooks" {
+            drop_fields(answer, &PASSING);
+        }
+    }
     check(&once, &again, home.path());
     let contents = Contents {
         rows: rows(home.path()).await,
@@ -254,6 +284,9 @@ async fn this_release_has_fixtures_of_its_data() {
         token: kept.token,
         invitation: kept.invitation,
     };
+    let has = |kind: &str| contents.rows.keys().any(|key| key.starts_with(kind));
+    let missing = Vec::from_iter(data::KINDS.split_whitespace().filter(|kind| !has(kind)));
+    assert_eq!(missing, [""; 0], "kinds of documents are missing");
     let contents = serde_json::to_vec_pretty(&contents).unwrap();
     fs::write(home.path().join(CONTENTS), contents).unwrap();
     let bytes = bytes_on_disk(home.path());

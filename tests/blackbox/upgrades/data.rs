@@ -1,14 +1,54 @@
 //! Makes the data directory that a release leaves behind, with documents of all kinds.
+//!
+//! Whoever reads it later runs a daemon on it. So every address in it is one of loopback at which nobody listens.
+
+mod clusters;
+mod dns;
+mod sites;
 
 use std::path::Path;
 use std::process::Command;
 
-use portolan_tests::{Client, Cluster, RedisServer, Setup, built_plugins, eventually};
+use portolan_tests::{Client, Cluster, Setup, built_plugins, eventually};
 use serde_json::{Value, json};
 
 use crate::backup::rotated;
-use crate::dns::in_sync;
-use crate::stage::{CLUSTER, kvrocks};
+
+/// How the key of each kind of document begins. Four kinds are left out: `system/voter-change` exists only during a
+/// change of the voters, `system/runs/` and `system/tls/members/` change at each start, and the mark of the first token
+/// is only written after `portolan init`.
+pub(super) const KINDS: &str = "
+    user/
+    plugins/trusted/
+    shards/address/ shards/cluster/ns/c shards/cluster/ns/set shards/events/ shards/migrations/ shards/namespace/
+    shards/node/ shards/plans/ shards/reached/
+    steering/alarms/ steering/apply/ steering/change/ steering/change-part/ steering/change-start/ steering/contract
+    steering/delay/ steering/evacuation steering/events steering/figures/ steering/findings/ steering/history/
+    steering/line-chunk/ steering/line-history/ steering/line-source/ steering/line-verdicts/ steering/local-keys/
+    steering/local-set/ steering/local-zone/ steering/masters/ steering/ours/ steering/owners/ steering/policy/
+    steering/presence/ steering/provider/ steering/serves/ steering/service/ steering/services-at/ steering/site/
+    steering/status/ steering/survivor/ steering/verdict/ steering/wanted/ steering/webhook/ steering/zone/
+    steering/zone-services/
+    system/access/roles/ system/access/tokens/ system/access/uses/ system/audit/ system/cluster-key system/features
+    system/leases/granted/ system/leases/keys/ system/leases/of/ system/leases/renewed/
+    system/members/ system/sites/credentials/ system/sites/forecasts/ system/sites/hooks/
+    system/sites/plans/ system/sites/readiness system/sites/runner system/sites/state system/sites/windows/
+    system/tls/authority system/tls/invitations/";
+
+/// The checkpoint is only written when a member stops.
+const CONFIG: &str = r#"
+    [raft]
+    checkpoint_ms = 3600000
+    [key]
+    keep_old_ms = 100
+    [contract]
+    secret = "cocoa-of-a-test"
+    [steering]
+    line = "CT"
+    [verify]
+    grace_ms = 1000
+    resolvers = ["127.0.0.1:1"]
+"#;
 
 /// What people and programs keep outside of the store.
 pub(super) struct Kept {
@@ -17,52 +57,10 @@ pub(super) struct Kept {
     pub(super) invitation: String,
 }
 
-/// What operators set, as `PUT` requests. Nobody answers at these addresses.
-#[rustfmt::skip]
-fn documents() -> [(&'static str, Value); 10] {
-    [
-        ("dns/providers/here", json!({"plugin": "local", "zones": ["example.test"]})),
-        ("dns/providers/ali", json!({
-            "plugin": "alidns", "zones": ["example.com"], "hosts": ["http://127.0.0.1:1"],
-            "settings": {"endpoint": "http://127.0.0.1:1"},
-            "credentials": {"access-key-id": "an-id", "access-key-secret": "a-secret"},
-        })),
-        ("dns/zones/example.test/records", json!({"records": [
-            {"name": "www", "type": "A", "ttl": 600, "values": ["192.0.2.1"]},
-            {"name": "www", "type": "A", "line": "CT", "ttl": 600, "values": ["192.0.2.2"]},
-            {"name": "@", "type": "TXT", "ttl": 600, "values": ["\"a text\""]},
-        ]})),
-        ("dns/sites/sh", json!({
-            "name": "Shanghai", "member": 1, "lines": ["default", {"line": "CT", "priority": 10}],
-            "addresses": {"ipv4": ["192.0.2.7"]},
-        })),
-        ("dns/sites/bj", json!({
-            "lines": ["CU"], "addresses": {"ipv4": ["127.0.0.2"]}, "check": {"type": "tcp", "port": 9},
-        })),
-        ("dns/services/shop", json!({"zone": "example.test", "record": "shop", "types": ["A"]})),
-        ("dns/services/db", json!({
-            "zone": "example.test", "record": "db", "types": ["A"],
-            "target": {"namespace": "ns", "cluster": "c", "role": "master"},
-        })),
-        ("dns/webhooks/ops", json!({
-            "url": "https://chat.example/hook", "format": "slack", "kinds": ["backup-failed"],
-        })),
-        ("dns/webhooks/robot", json!({
-            "plugin": "wecom", "hosts": ["http://127.0.0.1:1"], "kinds": ["backup-failed"],
-            "settings": {"endpoint": "http://127.0.0.1:1"}, "credentials": {"key": "a-key"},
-        })),
-        ("access/roles/shop", json!({
-            "description": "for the shop",
-            "rules": [{"scope": "dns", "verbs": ["read", "write"], "only": ["example.test"]}],
-        })),
-    ]
-}
-
 /// Archives the data directory of a member. Its log goes on after its checkpoint.
 pub(super) async fn leave(archive: &Path) -> Kept {
     let mut group = Cluster::start_with(Setup {
-        // So the checkpoint is only written when a member stops.
-        config: "[raft]\ncheckpoint_ms = 3600000\n[key]\nkeep_old_ms = 100\n".into(),
+        config: CONFIG.into(),
         plugins: Some(built_plugins()),
         members: Some(2),
         dns: true,
@@ -70,23 +68,13 @@ pub(super) async fn leave(archive: &Path) -> Kept {
     })
     .await;
     let client = group.client(0);
-    make_cluster(&client).await;
-    for (path, document) in documents() {
-        done(&client, "PUT", path, document).await;
-    }
-    let token = json!({"name": "ci", "role": "shop"});
-    let token = done(&client, "POST", "access/tokens", token).await;
-    let certificate = json!({"name": "ops", "role": "reader", "certificate": "ops"});
-    done(&client, "POST", "access/tokens", certificate).await;
-    let a_century = json!({"valid_ms": 3_155_760_000_000_u64});
-    let invited = done(&client, "POST", "members/invitations", a_century).await;
-    eventually("the check has found a site down", async || {
-        let site = client.send("GET", "/api/v1/dns/sites/bj", &[], "").await?;
-        let is_down = site.json()["state"] == "down";
-        is_down.then_some(()).ok_or(site.body)
-    })
-    .await;
-    in_sync(&client, "example.test").await;
+    dns::push_over_the_contract(&group.client(group.follower().await)).await;
+    dns::fill_a_zone(&client).await;
+    clusters::make_sharded_cluster(&client).await;
+    sites::evacuate(&client).await;
+    dns::steer(&mut group).await;
+    let kept = grant_access(&client).await;
+    lease_a_key(&client).await;
     done(&client, "POST", "key/rotate", json!({})).await;
     rotated(&client).await;
     done(&client, "DELETE", "members/2", Value::Null).await;
@@ -115,36 +103,47 @@ pub(super) async fn leave(archive: &Path) -> Kept {
     ]);
     tar.arg(archive).arg("--directory").arg(member.data());
     assert!(tar.arg(".").status().expect("run tar").success());
+    kept
+}
+
+async fn grant_access(client: &Client) -> Kept {
+    let role = json!({
+        "description": "for the shop",
+        "rules": [{"scope": "dns", "verbs": ["read", "write"], "only": ["example.test"]}],
+    });
+    done(client, "PUT", "access/roles/shop", role).await;
+    let token = json!({"name": "ci", "role": "shop"});
+    let token = done(client, "POST", "access/tokens", token).await;
+    let certificate = json!({"name": "ops", "role": "reader", "certificate": "ops"});
+    done(client, "POST", "access/tokens", certificate).await;
+    let a_week = json!({"valid_ms": 604_800_000});
+    let invited = done(client, "POST", "members/invitations", a_week).await;
     let text = |answer: &Value, field: &str| answer[field].as_str().unwrap().to_owned();
+    let token = text(&token, "token");
+    let holder = client.clone().with_token(&token);
+    done(&holder, "GET", "access/me", Value::Null).await;
     Kept {
-        token: text(&token, "token"),
+        token,
         invitation: text(&invited, "invitation"),
     }
 }
 
-/// Makes a cluster whose nodes have a password, with a migration and a plan.
-async fn make_cluster(client: &Client) {
-    let nodes = RedisServer::start_many(2, &kvrocks().with_password("a-password")).await;
-    let addresses: Vec<String> = nodes.iter().map(RedisServer::addr).collect();
-    done(client, "POST", "namespaces", json!({"namespace": "ns"})).await;
-    let cluster = json!({"name": "c", "nodes": addresses, "password": "a-password"});
-    done(client, "POST", "namespaces/ns/clusters", cluster).await;
-    let of_cluster = |part: &str| format!("namespaces/ns/clusters/c/{part}");
-    let shard = json!({"zone": "a", "labels": {"rack": "1"}});
-    done(client, "PATCH", &of_cluster("shards/0"), shard).await;
-    let migration = json!({"target": 1, "slot": 0});
-    done(client, "POST", &of_cluster("migrate"), migration).await;
-    eventually("the slot has moved", async || {
-        let path = format!("{CLUSTER}/migrations");
-        let jobs = client.send("GET", &path, &[], "").await?.json();
-        let is_done = jobs["data"]["migrations"][0]["state"] == "done";
-        is_done.then_some(()).ok_or(jobs.to_string())
+async fn lease_a_key(client: &Client) {
+    let lease = done(client, "POST", "leases", json!({"ttl_s": 31_536_000})).await;
+    let id = lease["id"].as_str().unwrap();
+    done(client, "PUT", &format!("kv/leased?lease={id}"), json!(1)).await;
+    let keep_alive = format!("leases/{id}/keep-alive");
+    done(client, "POST", &keep_alive, Value::Null).await;
+}
+
+/// Waits until the answer at a path below `/api/v1` has this text.
+async fn shows(client: &Client, path: &str, text: &str) {
+    let path = format!("/api/v1/{path}");
+    eventually(&format!("{path} shows {text}"), async || {
+        let body = client.send("GET", &path, &[], "").await?.body;
+        body.contains(text).then_some(()).ok_or(body)
     })
     .await;
-    done(client, "POST", &of_cluster("rebalance"), json!({})).await;
-    // Whoever reads the fixtures must not look for the nodes, which are gone.
-    let settings = json!({"probe_interval_ms": 3_600_000, "automatic_failover": false});
-    done(client, "PUT", &of_cluster("settings"), settings).await;
 }
 
 /// Sends a request below `/api/v1`, which must succeed, and returns the answer.
