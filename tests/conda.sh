@@ -7,6 +7,7 @@ cd "$(dirname "$0")/.."
 program=${1:?usage: conda.sh PROGRAM}
 case $program in
   cargo-deny) package=cargo-deny=0.19.0 ;;
+  cargo-nextest) package=cargo-nextest=0.9.132 ;;
   go) package=go-nocgo=1.26.3 ;;
   kvrocks) package=kvrocks=2.14.0 ;;
   shellcheck) package=shellcheck=0.11.0 ;;

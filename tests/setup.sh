@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Installs what this repository needs beside Rust and a C compiler, if it is missing. `setup.sh build` installs
-# the compiler's WebAssembly targets, `setup.sh test` also the servers that tests start. `setup.sh bench` installs
-# the rivals that only the benchmark starts. `setup.sh skipped` installs nothing: it names the tests that lack their server.
+# the compiler's WebAssembly targets, `setup.sh test` also the servers that `make test` starts, and `setup.sh all` what the
+# other suites need beside them. `setup.sh bench` installs the rivals that only the benchmark starts.
+# `setup.sh skipped` installs nothing: it names the tests that lack their server.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -79,7 +80,8 @@ END
 case "${1:-}" in
   build) targets ;;
   test) targets; packages "$(cat tests/debian-packages.txt)"; install_kvrocks; install_valkey_with_tls ;;
+  all) packages "$(cat tests/debian-tools.txt)" ;;
   bench) packages "gdnsd knot-module-geoip" ;;
   skipped) skipped ;;
-  *) echo "usage: $0 build|test|bench|skipped" >&2; exit 2 ;;
+  *) echo "usage: $0 build|test|all|bench|skipped" >&2; exit 2 ;;
 esac

@@ -163,8 +163,10 @@ const SETTLE: Duration = Duration::from_secs(3);
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> ExitCode {
+    // So a debug build checks and lints all of the benchmark, and makes no code of it.
     if cfg!(debug_assertions) {
-        eprintln!("note: this is a debug build; its numbers mean nothing. Use `make bench`.");
+        eprintln!("the numbers of a debug build would mean nothing: use `make bench`");
+        return ExitCode::FAILURE;
     }
     let arguments = Arguments::parsed();
     if let Some(address) = &arguments.webhook {

@@ -37,9 +37,9 @@ pub(crate) async fn measure(directory: &Path, arguments: &Arguments) -> Verdict 
         .cycle()
         .take_while(|_| Instant::now() < until)
     {
-        member.running().pause();
+        member.pause();
         sleep(PAUSE).await;
-        member.running().resume();
+        member.resume();
         sleep(9 * PAUSE).await;
     }
     let writes: u64 = writers.join_all().await.iter().sum();

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use portolan_tests::{
     AliStub, Client, Cluster, Daemon, Flavour, History, Setup, Workload, built_plugins, eventually,
-    files_containing, flip_bit, truncate,
+    files_containing, flip_bit, on_virtual_time, truncate,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -294,7 +294,7 @@ async fn the_key_is_rotated_while_writes_go_on_and_the_old_one_is_gone() {
     drop(server);
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_rotation_goes_on_without_a_member_that_is_named() {
     let mut group = Cluster::start_with(Setup {
         config: "[key]\nkeep_old_ms = 100\n".into(),
@@ -319,7 +319,7 @@ async fn a_rotation_goes_on_without_a_member_that_is_named() {
     .await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn members_write_backups_by_themselves_and_keep_the_newest() {
     let home = TempDir::new().unwrap();
     let directory = home.path().join("backups");

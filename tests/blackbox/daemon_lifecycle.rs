@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use portolan_tests::{Cluster, Daemon, Workload, eventually};
+use portolan_tests::{Cluster, Daemon, Workload, eventually, on_virtual_time};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -186,7 +186,7 @@ async fn a_request_that_runs_when_the_daemon_is_asked_to_stop_is_finished() {
     assert_eq!(client.read("half").await.unwrap(), "done");
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_stopped_member_rejoins_by_itself() {
     let mut cluster = Cluster::start().await;
     for index in 0..3 {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use portolan_tests::{
     Client, Daemon, Line, Network, Port, Router, Workload, ahead_of_other_tests, eventually,
+    on_virtual_time,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -168,7 +169,7 @@ async fn two_sites_and_a_witness_keep_their_leader_and_survive_its_end() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn members_too_far_apart_for_their_profile_are_told_which_one_fits() {
     let home = TempDir::new().unwrap();
     let line = Line {

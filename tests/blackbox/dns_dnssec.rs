@@ -5,7 +5,7 @@
 use std::fs;
 use std::net::Ipv4Addr;
 
-use portolan_tests::{Client, Cluster, Port, Setup, Validators, dig, eventually};
+use portolan_tests::{Client, Cluster, Port, Setup, Validators, dig, eventually, on_virtual_time};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -300,7 +300,7 @@ async fn every_line_validates_through_a_failover_a_rollover_and_the_end_of_signi
     is_in_trouble(client, "matches no key").await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn secondaries_and_signing_exclude_each_other_in_both_orders() {
     let setup = Setup {
         config: "[verify]\ninterval_ms = 300\n".to_owned(),

@@ -20,8 +20,7 @@ const CU: &str = "198.51.100.0/24";
 
 /// The policy that misbehaves.
 fn wayward() -> PathBuf {
-    let built = "../wasm32-wasip2/plugin/portolan_sandbox_guest_steering.wasm";
-    Path::new(env!("CARGO_TARGET_TMPDIR")).join(built)
+    portolan_tests::built_component("sandbox-guest-steering")
 }
 
 /// The service `shop`. sh lists all of its lines, and bj and then hk take them over.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use portolan_tests::{
-    Client, Cluster, PowerDns, Reply, Setup, built_plugins, dig_from, eventually,
+    Client, Cluster, PowerDns, Reply, Setup, built_plugins, dig_from, eventually, on_virtual_time,
 };
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -52,7 +52,7 @@ async fn gets(server: SocketAddr, name: &str, wanted: &[&str]) {
     .await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn sets_change_one_by_one_through_all_members() {
     let setup = Setup {
         config: CONFIG.into(),
@@ -239,7 +239,7 @@ async fn a_large_zone_at_powerdns_keeps_what_is_paused_and_what_is_unmanaged() {
     );
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_role_with_one_zone_manages_its_services_and_gains_nothing_else() {
     let setup = Setup {
         members: Some(1),

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use portolan_tests::{
     AliStub, Client, Cluster, Network, Port, PowerDns, PowerDnsOptions, Process, Setup,
-    ahead_of_other_tests, built_plugins, dig, eventually, eventually_within,
+    ahead_of_other_tests, built_plugins, dig, eventually, eventually_within, on_virtual_time,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -647,7 +647,7 @@ fn contents(data: &Value) -> Vec<&str> {
         .collect()
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_zone_that_the_group_serves_itself_cannot_outlive_its_quorum() {
     let setup = Setup {
         members: Some(1),

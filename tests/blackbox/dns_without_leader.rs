@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::process::Command;
 
-use portolan_tests::{Client, Cluster, Setup, eventually};
+use portolan_tests::virtual_time::blocking;
+use portolan_tests::{Client, Cluster, Setup, eventually, on_virtual_time};
 use serde_json::json;
 
 use crate::dns::{bind, want_accepted};
@@ -34,7 +35,7 @@ fn dig(server: SocketAddr, name: &str, options: &[&str]) -> Result<String, Strin
     command.args(["+short", "+tries=1", "+time=5"]);
     command.arg(format!("@{}", server.ip()));
     command.args(["-p", &server.port().to_string(), name, "A"]);
-    let output = command.args(options).output().expect("run dig");
+    let output = blocking(|| command.args(options).output()).expect("run dig");
     let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
     match output.status.success() {
         true => Ok(said),
@@ -69,7 +70,7 @@ async fn has_no_leader(client: &Client) -> Result<(), String> {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_member_without_a_leader_answers_also_after_a_restart() {
     let setup = Setup {
         config: format!("[dns]\nlines = {LINES:?}\n"),

@@ -1,6 +1,6 @@
 //! The KV contract's examples, from every member of a group of three.
 
-use portolan_tests::Cluster;
+use portolan_tests::{Cluster, on_virtual_time};
 use serde_json::{Value, json};
 
 use crate::shape::{assert_covers_shape, assert_same_shape};
@@ -38,7 +38,7 @@ async fn every_member_answers_data_requests_as_the_contract_shows() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn text_of_every_kind_survives_from_any_member_to_any_other() {
     let cluster = Cluster::start().await;
     let texts = [
@@ -66,7 +66,7 @@ async fn text_of_every_kind_survives_from_any_member_to_any_other() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn an_acknowledged_write_is_read_from_every_member_at_once() {
     let cluster = Cluster::start().await;
     for round in 0..100 {
@@ -84,7 +84,7 @@ async fn an_acknowledged_write_is_read_from_every_member_at_once() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn every_member_shows_its_metrics_as_the_contract_shows_them() {
     let cluster = Cluster::start().await;
     cluster.client(0).write("foo", "bar").await.unwrap();
@@ -169,7 +169,7 @@ fn example_of_metrics(leads: bool) -> Value {
     example
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn metrics_are_json_or_prometheus_text_by_what_the_client_says() {
     let cluster = Cluster::start().await;
     let client = cluster.client(1);
@@ -213,7 +213,7 @@ async fn metrics_are_json_or_prometheus_text_by_what_the_client_says() {
     assert!(client.get("/raft/metrics").await.json()["Ok"].is_object());
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn prometheus_text_explains_every_family_and_counts_by_route() {
     let cluster = Cluster::start().await;
     let client = cluster.client(0);
@@ -250,7 +250,7 @@ async fn prometheus_text_explains_every_family_and_counts_by_route() {
     assert!(!text.contains("of-mine"), "a path became a label");
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn the_first_page_is_alive_for_probes_and_for_people() {
     let cluster = Cluster::start().await;
     for path in ["/", "/v1"] {
@@ -268,7 +268,7 @@ async fn the_first_page_is_alive_for_probes_and_for_people() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn any_member_takes_changes_of_the_membership() {
     let mut cluster = Cluster::start().await;
     let mut fourth = cluster.new_member(4).standby();

@@ -2,7 +2,7 @@
 
 mod http;
 
-use portolan_tests::{Client, Cluster, Reply};
+use portolan_tests::{Client, Cluster, Reply, on_virtual_time};
 use serde_json::{Value, json};
 
 const LONGEST_KEY: usize = 4 * 1024;
@@ -20,7 +20,7 @@ async fn raw(client: &Client, path: &str, body: &str) -> Reply {
         .unwrap()
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn malformed_json_is_refused_with_its_position() {
     let cluster = Cluster::start().await;
     for client in [cluster.client(0), cluster.client(1)] {
@@ -48,7 +48,7 @@ async fn malformed_json_is_refused_with_its_position() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn json_of_another_shape_is_refused_with_what_was_expected() {
     let cluster = Cluster::start().await;
     let client = cluster.client(1);
@@ -81,7 +81,7 @@ async fn json_of_another_shape_is_refused_with_what_was_expected() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn errors_keep_the_forms_of_the_contract() {
     let cluster = Cluster::start().await;
     let client = cluster.client(0);
@@ -115,7 +115,7 @@ async fn errors_keep_the_forms_of_the_contract() {
     );
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn keys_and_values_are_accepted_up_to_their_limits_and_refused_beyond() {
     let cluster = Cluster::start().await;
     let follower = cluster.follower().await;
@@ -161,7 +161,7 @@ async fn keys_and_values_are_accepted_up_to_their_limits_and_refused_beyond() {
     );
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn an_empty_key_is_refused() {
     let cluster = Cluster::start().await;
     let put = json!({"Put": {"key": "", "value": "v"}});
@@ -177,7 +177,7 @@ async fn an_empty_key_is_refused() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn memberships_that_make_no_sense_are_refused_by_every_member() {
     let cluster = Cluster::start().await;
     let second = cluster.members[1].address();
@@ -220,7 +220,7 @@ async fn memberships_that_make_no_sense_are_refused_by_every_member() {
     cluster.voters_are(&[1, 2, 3]).await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn unknown_paths_and_methods_say_so() {
     let cluster = Cluster::start().await;
     let client = cluster.client(0);

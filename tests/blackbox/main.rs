@@ -11,6 +11,7 @@
 )]
 
 mod dns;
+mod in_process;
 mod routed;
 mod scene;
 mod shape;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use portolan_tests::{Client, Cluster, Daemon, Setup, eventually};
+use portolan_tests::{Client, Cluster, Daemon, Setup, eventually, on_virtual_time};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -20,20 +20,20 @@ async fn remove(client: &Client, id: u64) {
     assert_eq!(reply.status, 200, "{}", reply.complaint());
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_member_that_lost_its_data_elects_nobody_who_lacks_it() {
     let mut cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let (mut a, others) = (cluster.members.remove(leader), cluster.members);
     let [mut b, mut c]: [Daemon; 2] = others.try_into().unwrap();
-    c.running().pause();
+    c.pause();
     for key in 0..20 {
         let key = format!("key-{key}");
         a.client().write(&key, "acknowledged").await.unwrap();
     }
     lose(&mut b);
     a.kill9();
-    c.running().resume();
+    c.resume();
 
     // It does not return under its old id, whether it joins, waits to be added, or founds a group.
     let mut b = b.plainly().join(&c.address());
@@ -65,7 +65,7 @@ async fn a_member_that_lost_its_data_elects_nobody_who_lacks_it() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn an_id_is_given_once() {
     let mut cluster = Cluster::start().await;
     // Not the leader, so that the removal does not change the leader as well.
@@ -99,7 +99,7 @@ async fn an_id_is_given_once() {
     assert_eq!(renewed.metrics().await.unwrap()["id"], 5);
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_founder_that_lost_its_data_founds_no_second_group_under_its_address() {
     let mut cluster = Cluster::start().await;
     let mut founder = cluster.members.remove(0);
@@ -121,7 +121,7 @@ async fn a_founder_that_lost_its_data_founds_no_second_group_under_its_address()
     assert_eq!(client.read("after").await.unwrap(), "the founder");
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_member_of_another_group_under_a_members_address_is_told_by_the_leader() {
     let mut cluster = Cluster::start().await;
     let leader = cluster.leader().await;
@@ -170,7 +170,7 @@ async fn a_member_of_another_group_under_a_members_address_is_told_by_the_leader
     assert!(kinds.contains(&&json!("member-mix-up")), "{status:#}");
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_voter_that_is_not_there_is_refused_and_learners_can_be_removed() {
     let home = TempDir::new().unwrap();
     let mut first = Daemon::new(home.path(), 1);
@@ -183,7 +183,7 @@ async fn a_voter_that_is_not_there_is_refused_and_learners_can_be_removed() {
     let reply = client.post("/add-learner", &learner).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     // The leader heard from it a moment ago.
-    second.running().pause();
+    second.pause();
     let reply = client.post("/change-membership", &json!([1, 2])).await;
     assert_eq!(reply.status, 412, "{}", reply.complaint());
     assert!(reply.body.contains("lacks"), "{}", reply.body);
@@ -195,7 +195,7 @@ async fn a_voter_that_is_not_there_is_refused_and_learners_can_be_removed() {
     assert_eq!(peers["data"]["peers"], json!({"1": first.address()}));
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_removed_member_says_where_its_group_is() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
@@ -217,7 +217,7 @@ async fn a_removed_member_says_where_its_group_is() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn one_directory_of_a_lost_majority_becomes_a_group_of_its_own() {
     let mut cluster = Cluster::start().await;
     cluster.client(0).write("kept", "by all").await.unwrap();

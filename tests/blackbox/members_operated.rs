@@ -1,6 +1,6 @@
 //! An operator adds, promotes, moves and removes members, and changes the leader.
 
-use portolan_tests::{Cluster, Port, Workload, eventually};
+use portolan_tests::{Cluster, Port, Workload, eventually, on_virtual_time};
 use serde_json::{Value, json};
 
 use crate::command_line::portolan;
@@ -22,7 +22,7 @@ async fn listed(cluster: &Cluster, index: usize, field: &str) -> Result<Vec<Valu
     Ok(members.iter().map(|it| it[field].clone()).collect())
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_member_is_added_promoted_made_the_leader_and_removed() {
     let mut cluster = Cluster::start().await;
     let mut fourth = cluster.new_member(4).standby();
@@ -78,7 +78,7 @@ async fn a_member_is_added_promoted_made_the_leader_and_removed() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_leader_that_is_removed_hands_over_first_and_no_write_is_lost() {
     let mut cluster = Cluster::start().await;
     let leader = cluster.leader().await;
@@ -128,7 +128,7 @@ async fn all_know_where_all_are(cluster: &Cluster) {
     .await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_member_moves_after_the_group_was_told_or_tells_it_itself() {
     let mut cluster = Cluster::start().await;
     let follower = cluster.follower().await;
@@ -152,7 +152,7 @@ async fn a_member_moves_after_the_group_was_told_or_tells_it_itself() {
     assert_eq!(code, Some(4), "{said}");
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_group_that_has_moved_at_once_meets_where_it_was_told() {
     let mut cluster = Cluster::start().await;
     cluster.client(0).write("kept", "by all").await.unwrap();

@@ -1,10 +1,10 @@
 //! How a group grows and shrinks.
 
-use portolan_tests::{Cluster, Daemon, Workload, eventually};
+use portolan_tests::{Cluster, Daemon, Workload, eventually, on_virtual_time};
 use serde_json::json;
 use tempfile::TempDir;
 
-#[tokio::test]
+#[on_virtual_time]
 async fn standbys_become_a_group_of_three_as_the_contract_does_it() {
     let home = TempDir::new().unwrap();
     let mut first = Daemon::new(home.path(), 1);
@@ -72,7 +72,7 @@ async fn standbys_become_a_group_of_three_as_the_contract_does_it() {
     .await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_member_joins_through_any_member_and_gets_the_next_id() {
     let mut cluster = Cluster::start().await;
     let follower = cluster.follower().await;
@@ -85,7 +85,7 @@ async fn a_member_joins_through_any_member_and_gets_the_next_id() {
     cluster.voters_are(&[1, 2, 3, 4]).await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_joining_member_catches_up_while_writes_go_on() {
     let mut cluster = Cluster::start().await;
     let workload = Workload::start("client", 4, &cluster.addresses());
@@ -103,7 +103,7 @@ async fn a_joining_member_catches_up_while_writes_go_on() {
     );
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_group_shrinks_to_the_members_that_are_named_and_goes_on() {
     let mut cluster = Cluster::start().await;
     cluster.client(0).write("before", "1").await.unwrap();
@@ -140,7 +140,7 @@ async fn a_group_shrinks_to_the_members_that_are_named_and_goes_on() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_leader_that_is_removed_hands_over_and_the_rest_goes_on() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
@@ -167,7 +167,7 @@ async fn a_leader_that_is_removed_hands_over_and_the_rest_goes_on() {
     history.check("a member that stayed", &stayed.read_all().await.unwrap());
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn the_members_are_listed_added_and_removed_as_clients_of_the_controller_do_it() {
     const PEERS: &str = "/api/v1/raft/peers";
     let home = TempDir::new().unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_tests::{Cluster, Connection, Endpoint, Load, Setup};
+use portolan_tests::{Cluster, Connection, Endpoint, Load, Setup, on_virtual_time};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
@@ -61,7 +61,7 @@ async fn one_connection_carries_many_requests_large_values_and_a_watch_until_the
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_method_that_begins_like_the_preface_may_arrive_letter_by_letter() {
     let group = member(false).await;
     let mut stream = TcpStream::connect(group.members[0].address())

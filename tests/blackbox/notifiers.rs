@@ -18,8 +18,7 @@ const OPS: &str = "/api/v1/webhooks/ops";
 
 /// The notifier of `tests/hostile`, which does what its settings say.
 fn unruly() -> PathBuf {
-    let built = "../wasm32-wasip2/plugin/portolan_sandbox_guest_notifier.wasm";
-    Path::new(env!("CARGO_TARGET_TMPDIR")).join(built)
+    portolan_tests::built_component("sandbox-guest-notifier")
 }
 
 /// A member that has these components in its directory.
@@ -289,7 +288,7 @@ async fn a_notifier_that_crashes_or_hangs_holds_up_no_other_webhook() {
 
 /// Runs a command for authors on a component, against a service that takes `SECRET`.
 async fn authored(command: &str, component: &Path, url: &str, flags: &str, secret: &str) -> Ran {
-    let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("authors-cache");
+    let cache = portolan_tests::target().join("tmp/authors-cache");
     let line = format!(
         "plugin {command} {} {flags} --host {url}",
         component.display()

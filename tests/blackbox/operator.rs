@@ -2,13 +2,14 @@
 //! the same trouble, and a member answers only requests for its own host names.
 
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use portolan_tests::{Client, Cluster, Daemon, Setup, eventually, needs_kvrocks};
+use portolan_tests::{Client, Cluster, Daemon, Setup, eventually, needs_kvrocks, on_virtual_time};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 
 use crate::stage::RealStage;
 
@@ -68,7 +69,7 @@ async fn a_plugin_that_does_not_run_is_trouble_until_it_is_gone() {
     in_trouble(&client, &[]).await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_member_that_is_gone_is_trouble_whoever_is_asked() {
     let mut group = Cluster::start().await;
     let leader = group.leader().await;
@@ -98,7 +99,7 @@ async fn a_member_that_is_gone_is_trouble_whoever_is_asked() {
     .await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_leader_that_was_taken_out_says_so_and_where_the_group_is() {
     let group = Cluster::start().await;
     let leader = group.leader().await;
@@ -146,7 +147,7 @@ async fn answer(address: &str, request: &str) -> String {
     answer.lines().next().unwrap_or_default().to_owned()
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn members_that_call_one_another_by_name_are_a_group_and_strangers_stay_out() {
     let home = TempDir::new().unwrap();
     let mut members: Vec<Daemon> = vec![];
@@ -226,17 +227,17 @@ async fn a_server_that_does_not_answer_is_given_up() {
         "{}",
         status.0
     );
-    group.members[0].running().pause();
+    group.members[0].pause();
     let began = Instant::now();
     let (said, code) = crate::command_line::portolan(&group, "status").await;
     let took = began.elapsed();
-    group.members[0].running().resume();
+    group.members[0].resume();
     assert_eq!(code, Some(5), "{said}");
     assert!(said.contains("no answer within 5 s"), "{said}");
     assert!(took < Duration::from_secs(30), "{took:?}");
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_list_passes_for_no_object() {
     let home = TempDir::new().unwrap();
     let mut member = Daemon::new(home.path(), 1);

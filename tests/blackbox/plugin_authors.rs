@@ -31,11 +31,23 @@ async fn service(folder: &Path) -> (Child, String, String) {
 
 /// Starts a plugin `acme` with these flags, and runs its tests. Returns its folder, and what they have printed.
 pub(crate) async fn started(home: &Path, flags: &str) -> (PathBuf, String) {
+    // Compilers keep what they have made of other people's code, as on an author's machine.
+    let caches = portolan_tests::target().join("tmp/authors");
+    fs::create_dir_all(&caches).unwrap();
+    // All plugins in Rust have one name. Cargo tells them apart if the files of each are newer than the last build.
+    let turn = fs::File::create(caches.join("rust.lock")).unwrap();
+    if flags.contains("--lang rust") {
+        turn.lock().unwrap();
+    }
     let folder = home.join("acme");
     ran(&format!("plugin new {flags} {}", folder.display()), &[])
         .await
         .done();
     let mut make = make(home, &folder, "test");
+    make.env("CARGO_BUILD_BUILD_DIR", caches.join("cargo"));
+    make.env("GOCACHE", caches.join("go"));
+    make.env("PIP_CACHE_DIR", caches.join("pip"));
+    make.env("ZIG_GLOBAL_CACHE_DIR", caches.join("zig"));
     if flags.contains("--lang go") {
         make.env("GO", go::toolchain().await);
     }

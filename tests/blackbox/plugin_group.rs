@@ -110,7 +110,7 @@ async fn a_group_upgrades_a_plugin_although_its_leader_dies_and_notices_other_by
         "/api/v1/plugins/alidns/accept?digest={}",
         held["digest"].as_str().unwrap()
     );
-    group.members[leader].running().pause();
+    group.members[leader].pause();
     let accepted = eventually("it is accepted", async || {
         let reply = client.send("POST", &path, &[], "").await?;
         (reply.status == 200).then_some(()).ok_or(reply.body)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_tests::{Cluster, History, Setup, Workload, eventually};
+use portolan_tests::{Cluster, History, Setup, Workload, eventually, on_virtual_time};
 use serde_json::Value;
 
 /// A log so short that after a moment without a member, it no longer reaches back to that member's last
@@ -54,7 +54,7 @@ async fn all_members_killed_at_once_keep_every_acknowledged_write() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_member_that_was_down_for_longer_than_the_log_is_kept_catches_up_by_snapshot() {
     let setup = Setup {
         config: SHORT_LOG.into(),
@@ -107,7 +107,7 @@ fn log_index(log_id: &Value) -> u64 {
     log_id["index"].as_u64().unwrap_or(0)
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn without_a_majority_stale_reads_work_and_all_else_says_why_it_does_not() {
     let mut cluster = Cluster::start().await;
     cluster.client(0).write("kept", "yes").await.unwrap();
@@ -169,11 +169,11 @@ async fn without_a_majority_stale_reads_work_and_all_else_says_why_it_does_not()
     assert_eq!(client.read("kept").await.unwrap(), "yes");
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_member_that_stood_still_does_not_serve_the_past() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
-    let paused = cluster.members[leader].running();
+    let paused = &cluster.members[leader];
     cluster
         .client(leader)
         .write("register", "old")
@@ -202,13 +202,13 @@ async fn a_member_that_stood_still_does_not_serve_the_past() {
     assert_eq!(read, "new");
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_read_needs_either_follower_but_one_of_them() {
     let cluster = Cluster::start().await;
     cluster.client(0).write("k", "v").await.unwrap();
     let leader = cluster.leader().await;
     let client = cluster.client(leader);
-    let followers = [1, 2].map(|step| cluster.members[(leader + step) % 3].running());
+    let followers = [1, 2].map(|step| &cluster.members[(leader + step) % 3]);
     for follower in followers {
         follower.pause();
         assert_eq!(

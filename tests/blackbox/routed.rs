@@ -2,23 +2,26 @@
 
 use std::sync::Arc;
 
-use portolan_tests::{Cluster, Daemon, Line, Network, Port, Router, Setup, eventually};
+use portolan_tests::{
+    Cluster, Daemon, Line, Network, Port, Router, Setup, eventually, virtual_time,
+};
 use serde_json::Value;
 
 pub(crate) struct Routed {
     pub cluster: Cluster,
     line: Line,
     routers: Vec<(Router, Port)>,
-    network: Arc<Network>,
+    /// None on virtual time, where all is on loopback.
+    network: Option<Arc<Network>>,
 }
 
 impl Routed {
     /// Starts so many voters, on a network with room for three more members.
     pub(crate) async fn start(voters: u8, config: &str, line: Line) -> Self {
-        let network = Arc::new(Network::new(voters + 3));
+        let network = (!virtual_time::is_on()).then(|| Arc::new(Network::new(voters + 3)));
         let cluster = Cluster::without_members(Setup {
             config: config.to_owned(),
-            network: Some(network.clone()),
+            network: network.clone(),
             ..Setup::default()
         });
         let mut routed = Self {
@@ -43,7 +46,10 @@ impl Routed {
         let index = self.cluster.members.len();
         let member = self.cluster.new_member(index as u64 + 1);
         let port = Port::reserve();
-        let public = self.network.caller_at(port.number());
+        let public = match &self.network {
+            Some(network) => network.caller_at(port.number()),
+            None => port.address().parse().unwrap(),
+        };
         let router = Router::forward(public, &member.address(), self.line).await;
         let mut member = how(member.argument("--advertise").argument(&router.address()));
         member.start();
@@ -59,7 +65,8 @@ impl Routed {
 
     /// Limits every member's uplink.
     pub(crate) fn limit(&self, kbit_per_s: u64) {
-        if let Err(reason) = self.network.limit(kbit_per_s) {
+        let network = self.network.as_ref().expect("a real network");
+        if let Err(reason) = network.limit(kbit_per_s) {
             println!("{reason}; the routers limit the rate instead");
             for (router, _) in &self.routers {
                 router.shaper().limit(Some(kbit_per_s));

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use portolan_tests::{KvrocksNode, KvrocksOptions, KvrocksVersion, Resp, eventually};
+use portolan_tests::{
+    KvrocksNode, KvrocksOptions, KvrocksVersion, Resp, eventually, on_virtual_time,
+};
 use serde_json::json;
 
 use crate::stage::{CLUSTER, StandInStage, key_in};
@@ -26,7 +28,7 @@ async fn pausing(shards: usize, per_shard: usize) -> StandInStage {
     StandInStage::stand_ins(&options, shards, per_shard).await
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_node_that_is_loading_is_alive() {
     let stage = pausing(1, 2).await;
     stage.nodes[0].set_loading(true);
@@ -35,7 +37,7 @@ async fn a_node_that_is_loading_is_alive() {
     assert_eq!(stage.master(0).await.unwrap(), stage.nodes[0].addr());
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_master_that_pauses_writes_hands_over_only_to_a_replica_that_catches_up() {
     let stage = pausing(1, 2).await;
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);
@@ -55,7 +57,7 @@ async fn a_master_that_pauses_writes_hands_over_only_to_a_replica_that_catches_u
     assert_eq!(master.follows(), Some(replica.port()));
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_node_of_an_old_release_stops_replicating_when_it_is_taken_out() {
     let stage = recorded(1, 2).await;
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);
@@ -74,7 +76,7 @@ async fn a_node_of_an_old_release_stops_replicating_when_it_is_taken_out() {
     assert_eq!(replica.value("a").as_deref(), Some("1"));
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_stranger_that_hangs_does_not_hold_back_the_writes_of_a_failover() {
     let stage = pausing(2, 2).await;
     let master = &stage.nodes[0];
@@ -98,7 +100,7 @@ async fn a_stranger_that_hangs_does_not_hold_back_the_writes_of_a_failover() {
     assert_eq!(reply.status, 200, "{}", reply.complaint());
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_node_that_stored_a_version_without_its_role_gets_it_later() {
     let stage = pausing(1, 2).await;
     let (old, new) = (&stage.nodes[0], &stage.nodes[1]);
@@ -118,7 +120,7 @@ async fn a_node_that_stored_a_version_without_its_role_gets_it_later() {
     .await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn slots_that_have_arrived_are_not_sent_again_though_their_source_knows_nothing() {
     let stage = recorded(2, 1).await;
     let (source, target) = (&stage.nodes[0], &stage.nodes[1]);
@@ -150,7 +152,7 @@ async fn slots_that_have_arrived_are_not_sent_again_though_their_source_knows_no
     assert_eq!(moved, format!("MOVED 5 {}", target.addr()));
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_success_that_the_source_never_heard_of_is_one() {
     let stage = recorded(2, 1).await;
     let (source, target) = (&stage.nodes[0], &stage.nodes[1]);
@@ -164,7 +166,7 @@ async fn a_success_that_the_source_never_heard_of_is_one() {
     assert_eq!(target.value(&key).as_deref(), Some("value"));
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_part_of_what_an_old_release_sent_away_comes_back_and_takes_writes() {
     let stage = recorded(2, 1).await;
     let id = stage.migrate(json!({"target": 1, "slot": "0-9"})).await[0];
@@ -185,7 +187,7 @@ async fn a_part_of_what_an_old_release_sent_away_comes_back_and_takes_writes() {
     assert_eq!(shut, 1);
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn one_change_is_one_event_however_many_nodes_missed_it() {
     let stage = pausing(1, 4).await;
     for node in &stage.nodes[1..] {

@@ -258,12 +258,15 @@ async fn this_release_has_fixtures_of_its_data() {
     let is_there = release.join(CONTENTS).exists();
     if env::var_os("PORTOLAN_FIXTURES").is_none() {
         let at = release.display();
-        assert!(is_there, "{at} has no {CONTENTS}: run `make fixtures`");
+        assert!(
+            is_there || RELEASE.ends_with("-dev"),
+            "{at} has no {CONTENTS}: run `make fixtures`"
+        );
         return;
     }
     assert!(
-        !is_there,
-        "{} is frozen: a new release needs a new version",
+        !is_there && !RELEASE.ends_with("-dev"),
+        "{} is not written: a new release needs a new version, without -dev",
         release.display()
     );
     let home = TempDir::new().unwrap();

@@ -4,7 +4,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use portolan_tests::{Client, Cluster, Daemon, Line, Network, Setup, eventually};
+use portolan_tests::{
+    Client, Cluster, Daemon, Line, Setup, Switchboard, eventually, on_virtual_time,
+};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
@@ -67,7 +69,7 @@ async fn with_three_learners() -> Routed {
     group
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn a_change_outlives_its_client() {
     let group = Routed::start(3, TIMING, LINE).await;
     let (leader, _) = group.leader().await;
@@ -77,7 +79,7 @@ async fn a_change_outlives_its_client() {
     only_members_are(&group.cluster, &stay).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn a_change_outlives_its_leader() {
     let mut group = with_three_learners().await;
     let (leader, _) = group.leader().await;
@@ -88,7 +90,7 @@ async fn a_change_outlives_its_leader() {
     eventually("they write", async || client.write("it", "works").await).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn a_follower_that_leaves_can_ask_for_all_voters_to_be_replaced() {
     let group = with_three_learners().await;
     let follower = group.cluster.client((group.leader().await.0 + 1) % 3);
@@ -101,19 +103,29 @@ async fn a_follower_that_leaves_can_ask_for_all_voters_to_be_replaced() {
     only_members_are(&group.cluster, &[4, 5, 6]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn a_leader_that_reaches_one_of_three_followers_makes_way() {
-    let network = std::sync::Arc::new(Network::new(4));
-    let cluster = Cluster::start_with(Setup {
-        network: Some(network.clone()),
-        members: Some(4),
-        ..Setup::default()
-    })
-    .await;
+    let board = Switchboard::new(4).await;
+    let mut cluster = Cluster::without_members(Setup::default());
+    for place in 0..4 {
+        let member = cluster.new_member(place as u64 + 1);
+        let mut member = member
+            .argument("--advertise")
+            .argument(board.address(place));
+        if place > 0 {
+            member = member.join(board.address(0));
+        }
+        member.start();
+        board.connect(place, &member);
+        member.ready().await;
+        cluster.members.push(member);
+    }
+    cluster.voters_are(&[1, 2, 3, 4]).await;
     let leader = cluster.leader().await;
     let [reached, cut @ ..] = [1, 2, 3].map(|step| (leader + step) % 4);
     for other in cut {
-        network.cut(leader as u8, other as u8);
+        board.cut(leader, other);
+        board.cut(other, leader);
     }
     for index in [reached, cut[0]] {
         let client = cluster.client(index);
@@ -123,7 +135,8 @@ async fn a_leader_that_reaches_one_of_three_followers_makes_way() {
     assert_ne!(metrics["state"], "Leader");
 
     for other in cut {
-        network.mend(leader as u8, other as u8);
+        board.mend(leader, other);
+        board.mend(other, leader);
     }
     let client = cluster.client(leader);
     let read = eventually("it follows", async || client.read("k").await).await;
@@ -135,7 +148,7 @@ async fn set_voters(client: &Client, ids: &[u64]) {
     assert_eq!(reply.status, 200, "{}", reply.complaint());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn a_removed_member_returns_and_leads_one_that_has_missed_that() {
     let mut cluster = Cluster::start_with(Setup {
         members: Some(4),
@@ -172,16 +185,16 @@ fn copy(from: &Path, to: &Path) {
     assert!(copied.unwrap().success());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn a_copy_of_a_removed_member_and_its_emptied_directory_stay_out() {
     let mut cluster = Cluster::start().await;
     let first = cluster.client(0);
     cluster.all_caught_up().await;
     let data = cluster.members[2].data().to_owned();
     let old = data.with_extension("old");
-    cluster.members[2].running().pause();
+    cluster.members[2].pause();
     copy(&data, &old);
-    cluster.members[2].running().resume();
+    cluster.members[2].resume();
     first.write("after", "the copy").await.unwrap();
     cluster.client(2).read("after").await.unwrap();
     cluster.all_caught_up().await;

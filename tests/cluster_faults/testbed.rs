@@ -220,7 +220,7 @@ impl Drop for Testbed {
         }
         let (flavour, seed) = (self.flavour, self.schedule.seed);
         let name = format!("cluster-faults/{flavour:?}-{seed}-{}", self.started_ms);
-        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+        let directory = portolan_tests::target().join("tmp").join(name);
         let report = self.report();
         match self.keep_logs(&directory, &report) {
             Ok(()) => eprintln!("{report}\nall logs are in {}", directory.display()),

@@ -177,9 +177,8 @@ impl<'a> Group<'a> {
         }
         at.log_read = at.member.log().len();
         at.member.start();
-        let (process, address) = (at.member.running().id(), at.member.address());
-        self.addresses.set(place, address.clone());
-        self.board.connect(place, process, address);
+        self.addresses.set(place, at.member.address());
+        self.board.connect(place, &at.member);
     }
 
     fn kill(&mut self, place: usize) {
@@ -201,7 +200,7 @@ impl<'a> Group<'a> {
             Fault::Paused => {
                 let member = &mut self.places[place].member;
                 if member.ended().is_none() && member.is_running() {
-                    member.running().pause();
+                    member.pause();
                 }
             }
             Fault::PowerCut => self.cut_power(&[place]).await,
@@ -244,7 +243,7 @@ impl<'a> Group<'a> {
             Fault::Killed | Fault::Stopped | Fault::PowerCut => self.run(place),
             Fault::Paused => {
                 if self.places[place].member.is_running() {
-                    self.places[place].member.running().resume();
+                    self.places[place].member.resume();
                 }
             }
             Fault::FullDisk => {

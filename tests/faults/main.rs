@@ -117,7 +117,7 @@ async fn verdict(
     defect: Option<&str>,
     story: impl AsyncFnOnce(&mut Group<'_>, &Clients),
 ) -> Result<(), String> {
-    let binary = Path::new(env!("CARGO_BIN_EXE_unsound-member"));
+    let binary = Path::new(env!("CARGO_BIN_EXE_unsound_member"));
     let mut group = Group::start(Program::Unsound { binary, defect }, 1).await;
     let clients = Clients::start(CLIENTS, 1, group.addresses());
     clients.go_on_for(200).await;

@@ -136,6 +136,7 @@ impl Client {
         body: Bytes,
     ) -> Result<Reply, Failure> {
         let stream = TcpStream::connect(&self.address).await?;
+        stream.set_nodelay(true)?;
         let mut sender = match &self.trusted {
             None => open(stream).await?,
             Some(directory) => {

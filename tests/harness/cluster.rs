@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use crate::client::Client;
 use crate::daemon::Daemon;
 use crate::network::Network;
+use crate::virtual_time;
 use crate::wait::eventually;
 
 /// How a group is started.
@@ -51,10 +52,8 @@ impl Cluster {
 
     /// A group whose members the caller starts.
     pub fn without_members(setup: Setup) -> Self {
-        let home = match &setup.below {
-            Some(directory) => TempDir::new_in(directory),
-            None => TempDir::new(),
-        };
+        let below = setup.below.clone();
+        let home = TempDir::new_in(below.unwrap_or_else(virtual_time::temporary_directory));
         let home = home.expect("create a temporary directory");
         Self {
             members: vec![],
@@ -231,13 +230,14 @@ impl Cluster {
 
     /// `kill -9` of all running members at once.
     pub fn kill9_all(&mut self) {
-        let ids = self
-            .running()
-            .into_iter()
-            .map(|index| self.members[index].running().id());
-        let mut kill = std::process::Command::new("kill");
-        kill.arg("-9").args(ids.map(|id| id.to_string()));
-        assert!(kill.status().expect("run kill").success(), "kill failed");
+        // On virtual time, no member runs between two of the kills.
+        if !virtual_time::is_on() {
+            let running = self.members.iter().filter(|member| member.is_running());
+            let mut kill = std::process::Command::new("kill");
+            kill.arg("-9")
+                .args(running.map(|it| it.running().id().to_string()));
+            assert!(kill.status().expect("run kill").success(), "kill failed");
+        }
         for member in self.members.iter_mut().filter(|member| member.is_running()) {
             member.kill9();
         }

@@ -1,4 +1,5 @@
-//! One member: the real binary, its data directory, its configuration, its port.
+//! One member: the real binary, its data directory, its configuration, its port. In a story on
+//! [virtual time](crate::virtual_time), the same daemon runs in the test's process.
 
 use std::env;
 use std::fs::{self, File};
@@ -12,9 +13,11 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::client::Client;
+use crate::daemon_process::DaemonProcess;
 use crate::network::Network;
 use crate::ports::Port;
 use crate::process::{Process, runs};
+use crate::virtual_time::{self, VirtualProcess};
 use crate::wait::{PATIENCE, eventually_within};
 use crate::wire::Endpoint;
 
@@ -51,7 +54,7 @@ pub struct Daemon {
     sentinel_port: Option<Port>,
     /// The limit of open files, as `prlimit` takes it; `None` for that of this process.
     open_files: Option<String>,
-    process: Option<Process>,
+    process: Option<DaemonProcess>,
 }
 
 impl Daemon {
@@ -281,15 +284,14 @@ impl Daemon {
     /// Starts the process.
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "member {} runs already", self.id);
-        let mut command = match &self.program {
-            Some(program) => clean(Command::new(program)),
-            None => command(),
-        };
+        let mut command = clean(Command::new(self.executable()));
         let cache = match self.arguments.iter().any(|it| it == "--plugins") {
             true => compiled_plugins(),
             false => plugin_cache(),
         };
-        command.env(CACHE_VARIABLE, cache);
+        if !virtual_time::is_on() {
+            command.env(CACHE_VARIABLE, cache);
+        }
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         if self.sentinel_port.is_some() {
             command.env("PORTOLAN_SENTINEL_LISTEN", self.sentinel_address());
@@ -311,7 +313,13 @@ impl Daemon {
             command = limited(&command, limit);
         }
         let name = format!("member {} at {}", self.id, self.address());
-        self.process = Some(Process::start(&name, command, &self.home.join("log")));
+        let log = self.home.join("log");
+        self.process = Some(if virtual_time::is_on() {
+            let (address, data) = (self.address(), &self.data);
+            DaemonProcess::Virtual(VirtualProcess::start(&name, &command, &log, address, data))
+        } else {
+            DaemonProcess::Real(Process::start(&name, command, &log))
+        });
     }
 
     /// Starts the process and waits until it is ready.
@@ -370,7 +378,7 @@ impl Daemon {
     pub async fn fails(&mut self) -> (ExitStatus, String) {
         let mut process = self.process.take().expect("it runs");
         let status = process.exit(STOPS_WITHIN).await;
-        (status, process.log())
+        (status, self.log())
     }
 
     /// Runs `portolan config <subcommand>` on its configuration file.
@@ -420,7 +428,7 @@ impl Daemon {
 
     /// `kill -9`.
     pub fn kill9(&mut self) {
-        self.process.take().expect("it runs").kill9();
+        drop(self.process.take().expect("it runs"));
     }
 
     /// Its exit status, if it ended by itself since it was started; it can be started again then.
@@ -439,12 +447,30 @@ impl Daemon {
         process.exit(STOPS_WITHIN).await
     }
 
-    /// The running process.
-    pub fn running(&self) -> &Process {
-        self.process.as_ref().expect("the member runs")
+    /// Suspends it (SIGSTOP): it stops answering, and does not notice that time passes.
+    pub fn pause(&self) {
+        self.process.as_ref().expect("it runs").set_paused(true);
     }
 
-    fn running_mut(&mut self) -> &mut Process {
+    /// Resumes it.
+    pub fn resume(&self) {
+        self.process.as_ref().expect("it runs").set_paused(false);
+    }
+
+    /// The running process.
+    pub fn running(&self) -> &Process {
+        match self.process.as_ref().expect("the member runs") {
+            DaemonProcess::Real(process) => process,
+            DaemonProcess::Virtual(_) => panic!("on virtual time, a member has no process"),
+        }
+    }
+
+    /// The program that it runs, and whose commands fit it.
+    pub fn executable(&self) -> PathBuf {
+        self.program.clone().unwrap_or_else(binary)
+    }
+
+    fn running_mut(&mut self) -> &mut DaemonProcess {
         self.process.as_mut().expect("the member runs")
     }
 
@@ -511,28 +537,23 @@ fn limited(command: &Command, open_files: &str) -> Command {
     runs(run, command)
 }
 
-/// The daemon's binary: `PORTOLAN_BIN`, or what cargo built into the directory of this executable.
+/// The checkout's `target`. Test programs themselves are in the build cache.
+pub fn target() -> &'static Path {
+    Path::new(env!("PORTOLAN_TARGET_DIR"))
+}
+
+/// The daemon's binary: `PORTOLAN_BIN`, the one beside this program if that is the benchmark, or that of `make daemon`.
 pub fn binary() -> PathBuf {
     if let Some(path) = env::var_os("PORTOLAN_BIN") {
         return PathBuf::from(path);
     }
     let this = env::current_exe().expect("this executable's path");
-    // Test executables stand one directory deeper, in `deps`.
-    let beside = this
-        .ancestors()
-        .skip(1)
-        .take(2)
-        .map(|directory| directory.join("portolan"));
-    beside
-        .into_iter()
-        .find(|path| path.is_file())
-        .unwrap_or_else(|| {
-            panic!(
-                "no `portolan` binary near {}: build it first with `cargo build -p portolan` (with \
-             `--release` for the benchmark), or name one in PORTOLAN_BIN",
-                this.display()
-            )
-        })
+    let places = [
+        this.with_file_name("portolan"),
+        target().join("debug/portolan"),
+    ];
+    let found = places.into_iter().find(|path| path.is_file());
+    found.expect("the daemon is not built: run `make daemon`, or name one in PORTOLAN_BIN")
 }
 
 /// The directory of compiled plugins that all daemons of all tests share.
@@ -561,6 +582,12 @@ pub fn compile_plugins(plugins: &Path, cache: &Path) -> Output {
     command.env(CACHE_VARIABLE, cache);
     command.args(["plugin", "compile"]).arg(plugins);
     command.output().expect("run the daemon's binary")
+}
+
+/// What `make guests` has built of the crate `portolan-NAME`.
+pub fn built_component(name: &str) -> PathBuf {
+    let file = format!("portolan_{}.wasm", name.replace('-', "_"));
+    target().join("wasm32-wasip2/plugin").join(file)
 }
 
 /// The directory that `make plugins` fills.

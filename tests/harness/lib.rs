@@ -17,6 +17,7 @@ mod client;
 mod cluster;
 mod cocoa;
 mod daemon;
+mod daemon_process;
 mod directory;
 mod disk;
 mod distance;
@@ -48,6 +49,7 @@ mod switchboard;
 mod tls;
 mod two_sites;
 mod validator;
+pub mod virtual_time;
 mod wait;
 mod wire;
 mod workload;
@@ -55,7 +57,9 @@ mod workload;
 pub use client::{Client, Reply};
 pub use cluster::{Cluster, Setup};
 pub use cocoa::CocoaStub;
-pub use daemon::{Daemon, binary, built_plugins, compile_plugins, compiled_plugins};
+pub use daemon::{
+    Daemon, binary, built_component, built_plugins, compile_plugins, compiled_plugins, target,
+};
 pub use directory::{
     bytes_on_disk, checkpoint_file, files, files_containing, flip_bit, log_files, truncate,
 };
@@ -73,6 +77,7 @@ pub use managed_cluster::{CLUSTER, CLUSTERS, ManagedCluster};
 pub use nameserver::{NameServer, ShownRecord};
 pub use network::Network;
 pub use plugin::Plugin;
+pub use portolan_test_macros::on_virtual_time;
 pub use portolan_vendors::{AliRecord, AliStub};
 pub use ports::Port;
 pub use powerdns::{PowerDns, PowerDnsOptions, RecordSet, dig, dig_from};

@@ -301,16 +301,16 @@ pub fn dig_from(server: SocketAddr, subnet: &str, name: &str, rtype: &str) -> Ve
 }
 
 fn dig_with(server: SocketAddr, options: &[&str], name: &str, rtype: &str) -> Vec<String> {
-    let output = Command::new("dig")
-        .args(options)
+    let mut dig = Command::new("dig");
+    dig.args(options)
         .args([
             "+short",
             "+tries=1",
             "+time=5",
             &format!("@{}", server.ip()),
         ])
-        .args(["-p", &server.port().to_string(), name, rtype])
-        .output()
+        .args(["-p", &server.port().to_string(), name, rtype]);
+    let output = crate::virtual_time::blocking(|| dig.output())
         .unwrap_or_else(|error| panic!("cannot run dig (package bind9-dnsutils): {error}"));
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "dig failed: {said}");

@@ -1,6 +1,6 @@
 //! A child process with its log in a file, ended when its owner goes.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -40,11 +40,7 @@ impl Process {
 
     /// The same with this input. A pipe stays open and empty.
     pub(crate) fn reading(input: Stdio, name: &str, mut command: Command, log: &Path) -> Self {
-        let out = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(log)
-            .expect("open the log");
+        let out = open_log(log);
         let err = out.try_clone().expect("duplicate the log's handle");
         let program = command.get_program().to_string_lossy().into_owned();
         let child = command
@@ -165,16 +161,23 @@ impl Drop for Process {
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
-            let log = self.log();
-            let lines: Vec<&str> = log.lines().collect();
-            let shown = &lines[lines.len().saturating_sub(SHOWN_LOG_LINES)..];
-            eprintln!(
-                "--- the end of {}'s log ---\n{}",
-                self.name,
-                shown.join("\n")
-            );
+            show_end_of_log(&self.name, &self.log);
         }
     }
+}
+
+/// Opens a log, to append to it.
+pub(crate) fn open_log(log: &Path) -> File {
+    let opened = File::options().create(true).append(true).open(log);
+    opened.expect("open the log")
+}
+
+pub(crate) fn show_end_of_log(name: &str, log: &Path) {
+    let log = fs::read(log).unwrap_or_default();
+    let log = String::from_utf8_lossy(&log);
+    let lines: Vec<&str> = log.lines().collect();
+    let shown = &lines[lines.len().saturating_sub(SHOWN_LOG_LINES)..];
+    eprintln!("--- the end of {name}'s log ---\n{}", shown.join("\n"));
 }
 
 /// CPU seconds (user and system) that a process has used.

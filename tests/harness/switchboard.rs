@@ -12,7 +12,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::daemon::Daemon;
 use crate::shaper::Shaper;
+use crate::virtual_time;
 
 /// How long a caller that has just been started may take to be registered.
 const CALLER_KNOWN_WITHIN: Duration = Duration::from_secs(2);
@@ -59,7 +61,10 @@ impl Switchboard {
                 .expect("bind a proxy");
             let address = listener.local_addr().expect("the proxy's address");
             addresses.push(address.to_string());
-            proxies.spawn(wires.clone().serve(place, listener));
+            match virtual_time::is_on() {
+                true => proxies.spawn(wires.clone().serve_in_process(place, listener)),
+                false => proxies.spawn(wires.clone().serve(place, listener)),
+            };
         }
         Self {
             addresses,
@@ -73,9 +78,13 @@ impl Switchboard {
         &self.addresses[place]
     }
 
-    /// Registers the process of the member at `place`, and where it listens.
-    pub fn connect(&self, place: usize, process: u32, address: String) {
-        let member = Some((process, address));
+    /// Registers the member at `place`, each time that it has been started.
+    pub fn connect(&self, place: usize, member: &Daemon) {
+        let process = match virtual_time::is_on() {
+            true => std::process::id(),
+            false => member.running().id(),
+        };
+        let member = Some((process, member.address()));
         self.wires
             .0
             .send_modify(|state| state.members[place] = member);
@@ -105,13 +114,29 @@ impl Wires {
     async fn serve(self, place: usize, listener: TcpListener) {
         let mut calls = JoinSet::new();
         while let Ok((caller, _)) = listener.accept().await {
-            calls.spawn(self.clone().pass(place, caller));
+            calls.spawn(self.clone().pass(None, place, caller));
             while calls.try_join_next().is_some() {}
         }
     }
 
-    /// One connection to the member at `to`, until either side ends it.
-    async fn pass(self, to: usize, caller: TcpStream) {
+    /// On virtual time all members share a process, so a caller is known by the address at which it listens.
+    async fn serve_in_process(self, place: usize, listener: TcpListener) {
+        let mut callers = virtual_time::calls_to(listener.into_std().expect("a listener"));
+        let mut calls = JoinSet::new();
+        while let Some((address, caller)) = callers.recv().await {
+            let is_caller =
+                |member: &Option<(u32, String)>| member.as_ref().is_some_and(|it| it.1 == address);
+            let from = self.0.borrow().members.iter().position(is_caller);
+            caller.set_nonblocking(true).expect("unblock a connection");
+            let caller = TcpStream::from_std(caller).expect("register a connection");
+            let from = from.expect("the caller is connected");
+            calls.spawn(self.clone().pass(Some(from), place, caller));
+            while calls.try_join_next().is_some() {}
+        }
+    }
+
+    /// One connection to the member at `to`, until either side ends it. `from` is the caller's place, if that is known.
+    async fn pass(self, from: Option<usize>, to: usize, caller: TcpStream) {
         // Check first whether the member runs: a dead member has many callers, and they retry soon.
         let Some((_, address)) = self.0.borrow().members[to].clone() else {
             return;
@@ -119,9 +144,11 @@ impl Wires {
         let Ok(member) = TcpStream::connect(address).await else {
             return;
         };
-        let Some(from) = self.place_of(&caller).await else {
-            return;
+        let from = match from {
+            None => self.place_of(&caller).await,
+            known => known,
         };
+        let Some(from) = from else { return };
         for stream in [&caller, &member] {
             // A closed connection shows at the first read.
             let _ = stream.set_nodelay(true);

@@ -1,7 +1,9 @@
 //! Waiting for what must happen, without saying how fast.
 
 use std::fmt::Display;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 /// How long a test waits for what must happen: far more than a healthy group needs, so that a busy
 /// machine does not fail a test. How fast things are is the benchmark's business.

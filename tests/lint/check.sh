@@ -39,7 +39,7 @@ lint_python() {
   python=$(tests/python.sh "$here")
   run "$python" -m ruff check --quiet --config "$here/ruff.toml" "$@"
   for file in "$@"; do
-    case /$file in */tests/* | */test_*.py | */conftest.py) continue ;; esac
+    case /$file in */test_*.py | */conftest.py) continue ;; /tests/gate/*) ;; */tests/*) continue ;; esac
     # One at a time: programs in different folders have the same names.
     run "$python" -m mypy --config-file "$here/mypy.ini" "$file"
   done
@@ -47,12 +47,7 @@ lint_python() {
 
 lint_javascript() {
   local tools=target/lint-tools
-  mkdir -p "$tools"
-  if ! cmp -s "$here/package.json" "$tools/pinned"; then
-    cp "$here/package.json" "$tools"
-    npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$tools"
-    cp "$here/package.json" "$tools/pinned"
-  fi
+  tests/npm.sh lint
   # Beside the packages that it imports.
   cp "$here/eslint.config.mjs" "$tools"
   run "$tools/node_modules/.bin/eslint" --config "$tools/eslint.config.mjs" --max-warnings 0 "$@"

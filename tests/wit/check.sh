@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.."
 tools=$PWD/target/tools
 reader=(--manifest-path tests/wit/Cargo.toml)
 cargo fmt --check "${reader[@]}"
-RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings \
+RUSTC_WORKSPACE_WRAPPER=$PWD/.cargo/clippy.sh \
   cargo build --quiet --locked "${reader[@]}" --target-dir "$tools"
 cp tests/wit/package.json "$tools"
 [ -x "$tools/node_modules/.bin/jco" ] || npm install --silent --no-audit --no-fund --prefix "$tools"

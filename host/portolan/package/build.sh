@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Packs a daemon that is already built as a .deb and an .rpm with an SBOM.
 #
-#   PORTOLAN               the daemon, which must run on this machine [target/release/portolan]
+#   PORTOLAN               the daemon, which must run on this machine [target/packaged/portolan]
 #   PORTOLAN_PLUGIN_FILES  a directory of plugins to pack beside those that the daemon includes [none]
 #   PACKAGE_REVISION       the number behind the version [1]
 #   PACKAGE_MAINTAINER     NAME <ADDRESS> [a placeholder]
@@ -20,7 +20,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 root=$(realpath "$here/../../..")
 output=$(realpath -m "$1")
 formats=("${@:2}")
-daemon=${PORTOLAN:-$root/target/release/portolan}
+daemon=${PORTOLAN:-$root/target/packaged/portolan}
 revision=${PACKAGE_REVISION:-1}
 compression=${PACKAGE_COMPRESSION:-xz}
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || date +%s)}

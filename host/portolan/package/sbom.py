@@ -74,7 +74,7 @@ def component(crate, file, checksum):
 def bill(daemon, *plugin_files):
     plugins = {f"portolan-{file.stem}": file for file in plugin_files}
     # The same selections as in the Makefile.
-    graph = linked_into("portolan", dependencies(["--workspace"]))
+    graph = linked_into("portolan", dependencies(["--package=portolan"]))
     for crate, needed in dependencies(["--target=wasm32-wasip2", *(f"--package={name}" for name in plugins)]).items():
         graph.setdefault(crate, set()).update(needed)
     main = next(crate for crate in graph if crate.name == "portolan")

@@ -1,5 +1,6 @@
 //! The daemon's allocator, mimalloc, and the return of free memory to the system.
 
+#![allow(clippy::disallowed_methods, reason = "it runs outside of any task")]
 #![allow(unsafe_code, reason = "mimalloc has no safe calls for this")]
 
 use std::alloc::{GlobalAlloc, Layout};

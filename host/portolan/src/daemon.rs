@@ -8,10 +8,10 @@ mod transfer_keys;
 
 use std::io::{Write as _, stderr};
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use portolan_access::Access;
 use portolan_alerts::{AlarmOptions, Sender};
 use portolan_api::{
@@ -97,7 +97,15 @@ impl Daemon {
     ///
     /// The HTTP server starts first, so that a member that loads much data already answers liveness checks.
     /// All other requests get 503 until every part has started.
-    pub async fn run(self, shutdown: impl Future<Output = ()>) -> Result<(), DaemonError> {
+    pub fn run(
+        self,
+        shutdown: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'static, Result<(), DaemonError>> {
+        // Behind `dyn`, the daemon is compiled in this library, and not once more in the program and in the tests.
+        Box::pin(self.run_until(shutdown))
+    }
+
+    async fn run_until(self, mut shutdown: BoxFuture<'static, ()>) -> Result<(), DaemonError> {
         let Self {
             config,
             registry,
@@ -117,7 +125,6 @@ impl Daemon {
             Some(_) => descriptors::http_connections_beside_sentinel,
             None => descriptors::http_connections,
         };
-        let mut shutdown = pin!(shutdown);
         let door = StartupGate::new();
         let stop = CancellationToken::new();
         // Tasks that run until the shutdown.
@@ -127,7 +134,7 @@ impl Daemon {
             door.clone(),
             Security::new(is_open, Arc::clone(&certificates), handshakes),
             http_connections,
-            stop.clone().cancelled_owned(),
+            stop.clone(),
         );
         parts.spawn_on(serving, &store);
         parts.spawn(certificates.follow(stop.clone()));

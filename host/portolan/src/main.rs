@@ -183,7 +183,7 @@ fn serve(options: &Options) -> anyhow::Result<()> {
     let outcome = runtime.block_on(async {
         let signals = Signals::new().context("cannot install the signal handlers")?;
         let daemon = Daemon::from_config(loaded.config, registry, store.handle().clone()).await?;
-        Ok(daemon.run(signals.first()).await?)
+        Ok(daemon.run(Box::pin(signals.first())).await?)
     });
     // Work that still blocks a thread is abandoned.
     runtime.shutdown_timeout(Duration::from_secs(1));

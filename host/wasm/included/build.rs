@@ -53,8 +53,10 @@ fn embed() -> Result<()> {
     }
 
     check_target()?;
-    // Above `debug/build/CRATE/out`. Each profile has a lock of its own, so this build can run within the other.
-    let target_dir = out.ancestors().nth(4).unwrap_or(&out);
+    // A checkout names its `target`. With `cargo install --git`, it is what lies above `release/build/CRATE/out`. Each
+    // profile has a lock of its own, so this build can run within the other.
+    let named = env::var_os("PORTOLAN_TARGET_DIR").map(PathBuf::from);
+    let target_dir = named.as_deref().or(out.ancestors().nth(4)).unwrap_or(&out);
     build(&root, target_dir, &names)?;
 
     let mut list = String::from("[\n");
@@ -119,7 +121,9 @@ fn build(root: &Path, target_dir: &Path, names: &[String]) -> Result<()> {
         }
     }
     cargo.env_remove("CARGO_ENCODED_RUSTFLAGS");
-    cargo.env_remove("RUSTC_WORKSPACE_WRAPPER");
+    // As in the `Makefile`. A wrapper's path would change the digests of the components.
+    cargo.env("CARGO_BUILD_BUILD_DIR", target_dir);
+    cargo.env("RUSTC_WORKSPACE_WRAPPER", "");
     let built = cargo.output()?;
     if built.status.success() {
         return Ok(());

@@ -168,6 +168,9 @@ fn build() -> PathBuf {
             "--profile=plugin",
         ])
         .args(packages)
+        // As in the `Makefile`.
+        .env("CARGO_BUILD_BUILD_DIR", env!("PORTOLAN_TARGET_DIR"))
+        .env("RUSTC_WORKSPACE_WRAPPER", "")
         .output()
         .unwrap();
     assert!(
@@ -175,8 +178,7 @@ fn build() -> PathBuf {
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    // Cargo sets it to `<target>/tmp`.
-    Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("wasm32-wasip2/plugin")
+    Path::new(env!("PORTOLAN_TARGET_DIR")).join("wasm32-wasip2/plugin")
 }
 
 fn inspect(file: &Path) -> Component {

@@ -1,6 +1,6 @@
 //! The audit says what was done.
 
-use portolan_tests::{Client, Daemon, eventually};
+use portolan_tests::{Client, Daemon, eventually, on_virtual_time};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -22,7 +22,7 @@ async fn entries(client: &Client, words: &str) -> Vec<Value> {
     .await
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn the_audit_says_what_was_changed_and_has_no_secret() {
     let home = TempDir::new().unwrap();
     let (member, token) = founded(home.path()).await;
@@ -75,7 +75,7 @@ async fn the_audit_says_what_was_changed_and_has_no_secret() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn downloads_are_in_the_audit_and_values_are_not() {
     let home = TempDir::new().unwrap();
     let mut member = Daemon::new(home.path(), 1);
@@ -111,7 +111,7 @@ async fn downloads_are_in_the_audit_and_values_are_not() {
     assert!(!json!(stored).to_string().contains("hunter2"));
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_client_that_hangs_up_is_in_the_audit() {
     let home = TempDir::new().unwrap();
     let mut member = Daemon::new(home.path(), 1);

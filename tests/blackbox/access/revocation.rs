@@ -1,6 +1,6 @@
 //! A token that is revoked, or whose role is reduced, changes nothing from that moment on.
 
-use portolan_tests::{Client, Daemon, eventually};
+use portolan_tests::{Client, Daemon, eventually, on_virtual_time};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
@@ -44,7 +44,7 @@ async fn relay(listener: TcpListener, to: String) {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_member_that_the_leader_cannot_reach_changes_nothing_for_a_revoked_token() {
     let home = TempDir::new().unwrap();
     let (leader, token) = founded(home.path()).await;
@@ -150,7 +150,7 @@ async fn begin(
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_request_that_was_let_in_is_judged_again_when_it_writes() {
     let home = TempDir::new().unwrap();
     let (member, token) = founded(home.path()).await;

@@ -1,6 +1,6 @@
 //! What clients of an old group find in the one that `recover` or `restore` has made of it.
 
-use portolan_tests::{Client, Daemon, KeyWatch, Reply};
+use portolan_tests::{Client, Daemon, KeyWatch, Reply, on_virtual_time};
 use tempfile::TempDir;
 
 use crate::access::ran;
@@ -15,7 +15,7 @@ fn revision(reply: &Reply) -> u64 {
     reply.header("etag").trim_matches('"').parse().unwrap()
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_recovered_group_gives_no_revision_out_again() {
     let home = TempDir::new().unwrap();
     // The keys are in the log alone.

@@ -112,7 +112,7 @@ async fn members_that_cannot_answer_are_passed_over_and_no_change_is_sent_twice(
     ran(&mut at(&good, "kv set first 1")).await.done();
     assert!(next().await.contains("first"));
 
-    group.members[follower].running().pause();
+    group.members[follower].pause();
     let all = format!("{nobody},{hanging},{leaderless},{good}");
     ran(&mut at(&all, "kv set second 2")).await.done();
     assert!(next().await.contains("second"));
@@ -125,7 +125,7 @@ async fn members_that_cannot_answer_are_passed_over_and_no_change_is_sent_twice(
     ] {
         assert!(silent.contains(&cause), "{silent}");
     }
-    group.members[follower].running().resume();
+    group.members[follower].resume();
 
     // The second address gets a change only if the first has not got it, and a read in any case.
     let both = format!("{breaking},{good}");

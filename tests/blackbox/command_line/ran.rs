@@ -1,6 +1,5 @@
 //! Running the binary, and its result.
 
-use std::fs;
 use std::process::{Output, Stdio};
 
 use portolan_tests::{Cluster, Setup};
@@ -60,8 +59,7 @@ pub(crate) async fn alone() -> Cluster {
 /// A command of the binary that the members run, which asks one of them.
 pub(crate) fn command(group: &Cluster, line: &str) -> Command {
     let running = &group.members[group.running()[0]];
-    let binary = format!("/proc/{}/exe", running.running().id());
-    let mut command = Command::new(fs::read_link(binary).unwrap());
+    let mut command = Command::new(running.executable());
     for (name, _) in std::env::vars() {
         if name.starts_with("PORTOLAN_") {
             command.env_remove(name);

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use portolan_tests::{Client, Cluster, Port, Setup, dig_from, eventually};
+use portolan_tests::{Client, Cluster, Port, Setup, dig_from, eventually, on_virtual_time};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
@@ -58,7 +58,7 @@ async fn says(client: &Client, path: &str, words: &str) {
     .await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_cdn_takes_over_by_cname_and_at_the_apex_by_its_addresses() {
     let directory = tempfile::tempdir().unwrap();
     let lines = directory.path().join("lines.txt");

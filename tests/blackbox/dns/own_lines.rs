@@ -1,6 +1,6 @@
 //! Lines files, and lines that only they name, with the provider `local`.
 
-use portolan_tests::{Client, Cluster, Daemon, Setup, dig_from, eventually};
+use portolan_tests::{Client, Cluster, Daemon, Setup, dig_from, eventually, on_virtual_time};
 use serde_json::{Value, json};
 
 use super::{bind, want, want_accepted};
@@ -21,7 +21,7 @@ async fn put(client: &Client, path: &str, body: &Value) {
     assert_eq!(reply.status, 200, "{path}: {}", reply.complaint());
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_line_of_the_lines_file_is_accepted_by_every_member_and_can_be_sent_again() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("lines.txt");
@@ -101,7 +101,7 @@ async fn serving_ct(config: String) -> Cluster {
     cluster
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_lines_file_is_understood_as_it_is_saved_and_outlives_its_loss() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("lines.txt");
@@ -148,7 +148,7 @@ async fn a_lines_file_is_understood_as_it_is_saved_and_outlives_its_loss() {
     status_says(server, true, &[]).await;
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_line_can_have_files_of_its_own() {
     let directory = tempfile::tempdir().unwrap();
     let [v4, v6] = ["v4", "v6"].map(|name| directory.path().join(name));

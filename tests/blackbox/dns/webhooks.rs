@@ -1,10 +1,10 @@
 //! Webhooks, as operators copy them, and in a storm of alarms.
 
 use portolan_stub::{Answer, Stub};
-use portolan_tests::{Cluster, Port, Setup, eventually};
+use portolan_tests::{Cluster, Port, Setup, eventually, on_virtual_time};
 use serde_json::json;
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_webhook_that_is_copied_to_a_new_name_needs_its_real_url() {
     let cluster = Cluster::start_with(Setup {
         members: Some(1),
@@ -26,7 +26,7 @@ async fn a_webhook_that_is_copied_to_a_new_name_needs_its_real_url() {
     assert_eq!(client.get(copy).await.status, 404);
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_storm_of_alarms_reaches_dingtalk_in_few_messages() {
     const SITES: usize = 30;
     let cluster = Cluster::start_with(Setup {

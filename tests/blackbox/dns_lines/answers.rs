@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_tests::{Client, Cluster, Port, Setup, dig_from, eventually};
+use portolan_tests::{Client, Cluster, Port, Setup, dig_from, eventually, on_virtual_time};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -117,7 +117,7 @@ impl Stage {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn a_dead_address_leaves_the_answer_and_its_site_stays() {
     let stage = Stage::new().await;
     let (one, three) = (stage.serve(ONE, 0).await, stage.serve(THREE, 0).await);
@@ -144,7 +144,7 @@ async fn a_dead_address_leaves_the_answer_and_its_site_stays() {
     assert_eq!(stage.answer(OTHER, "A"), [TWO]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn a_sites_own_check_goes_to_every_address_of_both_families() {
     let stage = Stage::new().await;
     // Loopback has only one IPv6 address of its own.
@@ -160,7 +160,7 @@ async fn a_sites_own_check_goes_to_every_address_of_both_families() {
     stage.reports(&words).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn clients_without_a_line_get_a_fallback_site_or_are_reported() {
     let stage = Stage::new().await;
     stage.site("bj", &["CT"], &[ONE]).await;
@@ -183,7 +183,7 @@ async fn clients_without_a_line_get_a_fallback_site_or_are_reported() {
     stage.reports("leaves `default` out of its `lines`").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn a_new_service_starts_at_its_slower_primary() {
     let stage = Stage::new().await;
     let _servers = (stage.serve(ONE, 1_500).await, stage.serve(TWO, 0).await);
@@ -195,7 +195,7 @@ async fn a_new_service_starts_at_its_slower_primary() {
     assert!(!events.contains("is served by bj"), "{events}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn a_service_that_nobody_can_check_is_reported_when_the_wait_ends() {
     let stage = Stage::new().await;
     stage.site("sh", &["default"], &[ONE]).await;
@@ -213,7 +213,7 @@ async fn a_service_that_nobody_can_check_is_reported_when_the_wait_ends() {
     assert_eq!(stage.answer(OTHER, "A"), [ONE]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn a_deleted_service_can_leave_its_records() {
     let stage = Stage::new().await;
     stage.site("sh", &["default"], &[ONE]).await;
@@ -230,7 +230,7 @@ async fn a_deleted_service_can_leave_its_records() {
     stage.reports("exists and is unmanaged").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[on_virtual_time]
 async fn an_address_that_a_site_gains_is_not_answered_before_its_first_verdict() {
     let stage = Stage::new().await;
     let _one = stage.serve(ONE, 0).await;

@@ -133,10 +133,10 @@ async fn a_leader_that_wakes_up_behind_its_fence_does_no_harm() {
     let load = scene.load(STEADY).await;
     let leader = scene.group.leader().await;
     let request = fence(&mut scene, &network, leader).await;
-    scene.group.members[leader].running().pause();
+    scene.group.members[leader].pause();
     network.mend(1, 2);
     load.goes_on_for(100).await;
-    scene.group.members[leader].running().resume();
+    scene.group.members[leader].resume();
     request.await.unwrap();
 
     scene.has_served(load).await;

@@ -1,6 +1,6 @@
 //! What HTTP promises: conditions, errors at any length, and answers that are made while they are sent.
 
-use portolan_tests::{Client, Daemon};
+use portolan_tests::{Client, Daemon, on_virtual_time};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -14,7 +14,7 @@ async fn start(home: &TempDir) -> (Daemon, Client) {
     (member, client)
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn if_match_takes_a_star_and_lists_for_every_document() {
     let home = TempDir::new().unwrap();
     let (_member, client) = start(&home).await;
@@ -83,7 +83,7 @@ async fn if_match_takes_a_star_and_lists_for_every_document() {
     }
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn a_key_in_a_url_is_too_large_at_any_length() {
     let home = TempDir::new().unwrap();
     let (member, client) = start(&home).await;
@@ -148,7 +148,7 @@ async fn read_all_needs_no_memory_for_each_key() {
     assert_eq!(client.read_all().await.unwrap().len(), KEYS);
 }
 
-#[tokio::test]
+#[on_virtual_time]
 async fn credentials_for_a_proxy_are_no_token() {
     let home = TempDir::new().unwrap();
     let (_member, client) = start(&home).await;

@@ -55,9 +55,9 @@ impl Story {
     /// Copies the directory of a running member at one moment, as a snapshot of its disk does.
     fn copy(&self, index: usize) {
         let member = &self.cluster.members[index];
-        member.running().pause();
+        member.pause();
         copy(member.data(), &self.old);
-        member.running().resume();
+        member.resume();
     }
 
     fn put_b_back(&self) {
@@ -170,14 +170,14 @@ async fn a_member_that_was_only_out_of_reach_keeps_the_forgotten_writes() {
     story.member(C).kill9();
     story.copy(B);
     story.write(A, "forgotten", 10).await;
-    story.member(A).running().pause();
+    story.member(A).pause();
     story.member(B).kill9();
     story.put_b_back();
     for index in [B, C] {
         story.start(index, "");
     }
     story.write(B, "since", 3).await;
-    story.member(A).running().resume();
+    story.member(A).resume();
     story.has_stopped(10).await;
 }
 

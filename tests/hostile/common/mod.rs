@@ -59,7 +59,7 @@ pub(crate) async fn opened(sandbox: Arc<Sandbox>, dir: &Path) -> Plugins {
 }
 
 fn target_tmp() -> PathBuf {
-    PathBuf::from(env!("CARGO_TARGET_TMPDIR"))
+    portolan_tests::target().join("tmp")
 }
 
 /// The misbehaving provider.
@@ -74,11 +74,7 @@ pub(crate) fn guest_policy() -> Vec<u8> {
 
 /// A component with its manifest, if it has one.
 pub(crate) fn built(name: &str) -> Vec<u8> {
-    let file = format!(
-        "../wasm32-wasip2/plugin/portolan_{}.wasm",
-        name.replace('-', "_")
-    );
-    std::fs::read(target_tmp().join(file))
+    std::fs::read(portolan_tests::built_component(name))
         .unwrap_or_else(|error| panic!("cannot read {name}: {error}; run `make guests`"))
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use futures_util::future::BoxFuture;
 use portolan_api_types::resource::segment;
 use portolan_api_types::{Call, Precondition, SUBJECT_HEADER, Via};
 use reqwest::header::HeaderMap;
@@ -43,8 +44,7 @@ impl Client {
 
     /// Sends a request, and waits for its whole answer.
     pub async fn call<A>(&self, call: Call<A>) -> Result<Reply<A>, CallError> {
-        let (headers, body) = self.exchange(outgoing(call)).await?;
-        Reply::parse(&headers, &body)
+        self.reply(outgoing(call.untyped())).await.map(Reply::cast)
     }
 
     /// Sends a file as the body of a request, and with it the text of its signature file.
@@ -54,12 +54,11 @@ impl Client {
         file: Vec<u8>,
         signature: Option<&str>,
     ) -> Result<Reply<A>, CallError> {
-        let mut request = outgoing(call);
+        let mut request = outgoing(call.untyped());
         request.body = Some(file.into());
         let signature = signature.map(|text| (SIGNATURE, STANDARD.encode(text)));
         request.headers.extend(signature);
-        let (headers, body) = self.exchange(request).await?;
-        Reply::parse(&headers, &body)
+        self.reply(request).await.map(Reply::cast)
     }
 
     /// Reads something that is not JSON.
@@ -91,6 +90,14 @@ impl Client {
         self.members.link(self.members.current()).unreachable(error)
     }
 
+    /// Boxed, because each of the hundreds of callers would otherwise hold the whole future of a request in its own.
+    fn reply(&self, request: Outgoing) -> BoxFuture<'_, Result<Reply<()>, CallError>> {
+        Box::pin(async move {
+            let (headers, body) = self.exchange(request).await?;
+            Reply::parse(&headers, &body)
+        })
+    }
+
     async fn exchange(&self, request: Outgoing) -> Result<(HeaderMap, Vec<u8>), CallError> {
         let (_, response, body) = self.members.send(&request).await?;
         Ok((response.headers().clone(), body))
@@ -104,7 +111,7 @@ fn get(path: &str, is_stream: bool) -> Outgoing {
     }
 }
 
-fn outgoing<A>(call: Call<A>) -> Outgoing {
+fn outgoing(call: Call<()>) -> Outgoing {
     let json = call.body.as_ref();
     let json = json.map(|_| ("content-type", "application/json".to_owned()));
     let precondition = call.precondition.map(|it| match it {

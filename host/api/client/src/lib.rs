@@ -22,6 +22,6 @@ mod stream;
 pub use client::Client;
 pub use error::{CallError, SetupError};
 pub use login::{CA_VARIABLE, Login, TOKEN_FILE_VARIABLE, TOKEN_VARIABLE, TokenSource};
-pub use reply::Reply;
+pub use reply::{Reply, read};
 pub use server::{DEFAULT_ADDRESS, Server, TOKEN_IN_CLEAR_VARIABLE, check_secret, is_loopback};
 pub use stream::EventStream;

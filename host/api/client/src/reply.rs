@@ -1,11 +1,13 @@
 //! The answer to a successful call.
 
+use std::borrow::Cow;
 use std::marker::PhantomData;
 
+use portolan_types::from_json;
 use reqwest::header::{ETAG, HeaderMap};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use serde_path_to_error::{Path, Segment};
+use serde_path_to_error::{Error, Path, Segment};
 
 use crate::error::CallError;
 
@@ -17,7 +19,7 @@ pub struct Reply<A> {
     answer: PhantomData<fn() -> A>,
 }
 
-impl<A> Reply<A> {
+impl Reply<()> {
     pub(crate) fn parse(headers: &HeaderMap, body: &[u8]) -> Result<Self, CallError> {
         let tag = headers.get(ETAG).and_then(|tag| tag.to_str().ok());
         let json = match body {
@@ -29,6 +31,17 @@ impl<A> Reply<A> {
             tag: tag.map(str::to_owned),
             answer: PhantomData,
         })
+    }
+}
+
+impl<A> Reply<A> {
+    /// The same JSON as the answer of another call.
+    pub(crate) fn cast<B>(self) -> Reply<B> {
+        Reply {
+            json: self.json,
+            tag: self.tag,
+            answer: PhantomData,
+        }
     }
 
     /// The answer as the server has sent it; null if its body is empty.
@@ -67,23 +80,30 @@ impl<A: DeserializeOwned> Reply<A> {
     /// The answer. Fields of a later release are left out, even by types that refuse unknown fields in requests. So
     /// a document that is to be changed and sent back must be taken from [`Self::json`].
     pub fn read(&self) -> Result<A, CallError> {
-        if let Ok(answer) = A::deserialize(&self.json) {
-            return Ok(answer);
+        read(&self.json)
+    }
+}
+
+/// Reads an answer or a part of one, as [`Reply::read`] does.
+pub fn read<A: DeserializeOwned>(json: &Value) -> Result<A, CallError> {
+    let mut known = Cow::Borrowed(json);
+    loop {
+        match from_json(&known) {
+            Ok(answer) => return Ok(answer),
+            Err(error) => leave_out_unknown(known.to_mut(), error)?,
         }
-        let mut known = self.json.clone();
-        loop {
-            let error = match serde_path_to_error::deserialize(&known) {
-                Ok(answer) => return Ok(answer),
-                Err(error) => error,
-            };
-            let text = error.inner().to_string();
-            let field = text
-                .split_once("unknown field `")
-                .and_then(|(_, rest)| rest.split_once('`'));
-            if !field.is_some_and(|(field, _)| remove(at(&mut known, error.path(), field), field)) {
-                return Err(error.into_inner().into());
-            }
-        }
+    }
+}
+
+/// Removes the field that an error calls unknown. Any other error is returned.
+fn leave_out_unknown(json: &mut Value, error: Error<serde_json::Error>) -> Result<(), CallError> {
+    let text = error.inner().to_string();
+    let field = text
+        .split_once("unknown field `")
+        .and_then(|(_, rest)| rest.split_once('`'));
+    match field.is_some_and(|(field, _)| remove(at(json, error.path(), field), field)) {
+        true => Ok(()),
+        false => Err(error.into_inner().into()),
     }
 }
 
@@ -135,7 +155,9 @@ mod tests {
     }
 
     fn read<A: DeserializeOwned>(body: &str) -> Result<A, CallError> {
-        Reply::parse(&HeaderMap::new(), body.as_bytes())?.read()
+        Reply::parse(&HeaderMap::new(), body.as_bytes())?
+            .cast()
+            .read()
     }
 
     #[test]

@@ -26,6 +26,7 @@ const NAMED: usize = 20;
 const LARGE: usize = 4 << 20;
 static LARGE_STATES: Semaphore = Semaphore::const_new(1);
 
+#[inline]
 pub(crate) fn routes() -> Vec<Route> {
     let at = |path: &str| route(format!("{PATH}{path}"), Scope::Own);
     vec![

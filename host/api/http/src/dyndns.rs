@@ -20,6 +20,7 @@ use crate::route::{Route, route};
 use crate::{ApiError, Shared};
 
 /// The protocol's two paths.
+#[inline]
 pub(crate) fn routes() -> [Route; 2] {
     let paths = [
         ("/nic/update", "Push addresses"),

@@ -3,7 +3,7 @@
 //! Malformed JSON is 400 with line and column. JSON of the wrong shape is 422 with what was expected. The
 //! `Content-Type` is ignored: `curl -d` declares a form, and the routes accept only JSON anyway.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::extract::{FromRequest, Request};
 use axum::response::{IntoResponse, Response};
@@ -14,6 +14,7 @@ use portolan_types::Objects;
 use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::ApiError;
 pub(crate) use crate::answer::{answer, exact, raw};

@@ -3,13 +3,14 @@
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::extract::Request;
 use axum::handler::Handler;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::FutureExt;
 use http::{Method, StatusCode, header};
+use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
 
 use crate::audited::Audited;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
+use futures_util::future::BoxFuture;
 use http::{StatusCode, header};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
@@ -61,16 +62,19 @@ pub(crate) async fn upgrade(State(state): Shared, mut request: Request) -> Respo
 }
 
 /// A connection counts as idle until its caller has said something. From then on it keeps its slot.
-async fn serve(member: &Member, connection: Upgraded, slot: Option<Arc<Slot>>) {
-    let Some(slot) = slot else { return };
-    let mut connection = BufReader::new(TokioIo::new(connection));
-    tokio::select! {
-        _ = connection.fill_buf() => {}
-        () = slot.evicted() => return,
-    }
-    if let Some(_busy) = slot.for_member() {
-        member.serve_peer(connection).await;
-    }
+fn serve(member: &Member, connection: Upgraded, slot: Option<Arc<Slot>>) -> BoxFuture<'_, ()> {
+    // Behind `dyn`, it is compiled in this crate, which is built for speed.
+    Box::pin(async move {
+        let Some(slot) = slot else { return };
+        let mut connection = BufReader::new(TokioIo::new(connection));
+        tokio::select! {
+            _ = connection.fill_buf() => {}
+            () = slot.evicted() => return,
+        }
+        if let Some(_busy) = slot.for_member() {
+            member.serve_peer(connection).await;
+        }
+    })
 }
 
 fn switching_to_peer(response: impl IntoResponse) -> Response {

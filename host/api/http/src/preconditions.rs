@@ -1,11 +1,12 @@
 //! `If-Match` and `If-None-Match` (RFC 9110, 13.1). The `ETag` of a document is its revision, in quotes.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::extract::FromRequestParts;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use portolan_consensus::Revision;
+use tokio::time::Instant;
 
 use crate::ApiError;
 use crate::openapi::{Argument, Operation};

@@ -13,7 +13,7 @@ use crate::ApiState;
 use crate::guard::Guard;
 use crate::middleware::Middleware;
 use crate::route::{Answer, Route};
-use crate::routes::table;
+use crate::routes::{of_keys, table};
 
 /// One method of one route.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +29,7 @@ pub struct RouteMethod {
 }
 
 /// All methods of all routes, in the order of the table.
+#[inline]
 pub fn routes() -> Vec<RouteMethod> {
     let of_route = |route: Route| {
         let endpoints = route.endpoints.into_iter();
@@ -42,11 +43,13 @@ pub fn routes() -> Vec<RouteMethod> {
     all().flat_map(of_route).collect()
 }
 
+#[inline]
 fn all() -> impl Iterator<Item = Route> {
     table().into_iter().flat_map(|(_, routes)| routes)
 }
 
 /// All routes over one daemon. Each gets its middleware.
+#[inline]
 pub fn router(state: Arc<ApiState>) -> Router {
     let mut router = Router::new();
     for route in all() {
@@ -71,7 +74,7 @@ pub(crate) struct Shortcuts {
 
 impl Shortcuts {
     pub(crate) fn new(state: Arc<ApiState>) -> Self {
-        let plain = all().filter(|it| it.scope == Scope::Keys && !it.template.contains('{'));
+        let plain = of_keys().filter(|it| !it.template.contains('{'));
         let routes = plain.map(|it| (it.template.clone(), middleware(it, &state)));
         let routes = routes.collect();
         Self { routes, state }

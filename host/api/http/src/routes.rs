@@ -1,4 +1,8 @@
 //! The table of routes: path, scope, handlers, and what their types do not say.
+//!
+//! A handler is compiled in the crate that compiles the function which lists it. This crate is built for speed, which
+//! only the keys' routes need. The functions that list all others are `#[inline]`, so the program's crate compiles their
+//! handlers, and that is built for size.
 
 mod clusters;
 mod dns;
@@ -7,7 +11,7 @@ mod keys;
 mod sites;
 mod webhooks;
 
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 use axum::response::Response;
 use bytes::Bytes;
@@ -20,6 +24,7 @@ use crate::openapi::document::document;
 use crate::route::{Route, route};
 
 /// All routes, under the tags of the description.
+#[inline]
 pub(crate) fn table() -> [(&'static str, Vec<Route>); 13] {
     let described = route("/openapi.json", Scope::Public)
         .get(description, "Describe the API")
@@ -41,8 +46,15 @@ pub(crate) fn table() -> [(&'static str, Vec<Route>); 13] {
     ]
 }
 
+/// The routes of the table that have to do with keys.
+pub(crate) fn of_keys() -> impl Iterator<Item = Route> {
+    let routes = keys::native().into_iter().chain(keys::contract());
+    routes.filter(|route| route.scope == Scope::Keys)
+}
+
 /// `GET /openapi.json`
 async fn description() -> Response {
-    static TEXT: LazyLock<Bytes> = LazyLock::new(|| format!("{:#}\n", document(&table())).into());
-    raw(StatusCode::OK, TEXT.clone())
+    static TEXT: OnceLock<Bytes> = OnceLock::new();
+    let text = TEXT.get_or_init(|| format!("{:#}\n", document(&table())).into());
+    raw(StatusCode::OK, text.clone())
 }

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::response::IntoResponse;
+use futures_util::future::BoxFuture;
 use http::{Request, StatusCode};
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
@@ -97,18 +98,29 @@ pub fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// Serves until `shutdown` ends, then stops accepting, closes idle connections, and gives running requests up
+/// Serves until `shutdown` is cancelled, then stops accepting, closes idle connections, and gives running requests up
 /// to ten seconds. It does not wait for connections of other members: whoever took them over closes them.
 ///
 /// `connections` returns how many connections it may have. Beyond that, idle ones make room for new ones.
-pub async fn serve(
+pub fn serve(
     listener: TcpListener,
     gate: StartupGate,
     security: Security,
     connections: fn() -> usize,
-    shutdown: impl Future<Output = ()>,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    // Behind `dyn`, the server is compiled in this crate, which is built for speed.
+    Box::pin(accept(listener, gate, security, connections, shutdown))
+}
+
+async fn accept(
+    listener: TcpListener,
+    gate: StartupGate,
+    security: Security,
+    connections: fn() -> usize,
+    shutdown: CancellationToken,
 ) {
-    let mut shutdown = pin!(shutdown);
+    let mut shutdown = pin!(shutdown.cancelled());
     let stop = CancellationToken::new();
     let slots = Slots::new(connections);
     let mut connections = JoinSet::new();

@@ -5,7 +5,6 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Instant;
 
 use futures_util::future::BoxFuture;
 use http::StatusCode;
@@ -15,6 +14,7 @@ use portolan_api_types::Via;
 use portolan_consensus::{
     Author, Committer, Error as StoreError, Member, Revision, Txn, WriteHook, with_write_hook,
 };
+use tokio::time::Instant;
 
 use crate::ApiError;
 use crate::audited::{Audited, summarise};

@@ -52,6 +52,19 @@ impl<A> Call<A> {
         }
     }
 
+    /// The same request without the type of its answer, so that the code that sends it is compiled once.
+    pub fn untyped(self) -> Call<()> {
+        Call {
+            method: self.method,
+            path: self.path,
+            body: self.body,
+            precondition: self.precondition,
+            subject: self.subject,
+            via: self.via,
+            answer: PhantomData,
+        }
+    }
+
     /// The same request, as a part of an import or of `apply`.
     pub fn via(self, via: Via) -> Self {
         let via = Some(via);

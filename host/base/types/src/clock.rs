@@ -1,14 +1,112 @@
-//! The time of day, as documents and answers carry it: milliseconds since 1970.
+//! The time of day. Documents and answers carry it in milliseconds since 1970.
+//!
+//! The daemon takes the time of day from here, and measures durations with `tokio::time::Instant`. So a test can run
+//! whole daemons on a [`VirtualClock`].
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::cell::OnceCell;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+thread_local! {
+    /// Empty in a real daemon.
+    static VIRTUAL: OnceCell<Arc<VirtualClock>> = const { OnceCell::new() };
+}
+
+/// The time of day.
+#[expect(clippy::disallowed_methods, reason = "this is the clock")]
+pub fn time_of_day() -> SystemTime {
+    VIRTUAL.with(|clock| match clock.get() {
+        Some(clock) => UNIX_EPOCH + Duration::from_millis(clock.now_ms.load(Ordering::Relaxed)),
+        None => SystemTime::now(),
+    })
+}
 
 /// Now, in milliseconds since 1970; zero if the clock is set to an earlier time.
 pub fn now_ms() -> u64 {
-    unix_ms(SystemTime::now())
+    unix_ms(time_of_day())
 }
 
 /// A time in milliseconds since 1970; zero for an earlier one.
 pub fn unix_ms(time: SystemTime) -> u64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// A clock that only moves when a test advances it.
+#[derive(Debug)]
+pub struct VirtualClock {
+    now_ms: AtomicU64,
+    holds: Mutex<usize>,
+    released: Condvar,
+}
+
+impl VirtualClock {
+    /// A clock that shows the present time.
+    pub fn start() -> Arc<Self> {
+        Arc::new(Self {
+            now_ms: AtomicU64::new(now_ms()),
+            holds: Mutex::new(0),
+            released: Condvar::new(),
+        })
+    }
+
+    /// Makes it the clock of this thread, unless the thread has a virtual clock already.
+    pub fn install(self: &Arc<Self>) {
+        VIRTUAL.with(|clock| {
+            clock.get_or_init(|| Arc::clone(self));
+        });
+    }
+
+    /// Waits until no [`ClockHold`] is left, and then adds a millisecond.
+    pub fn tick(&self) {
+        let _free = self.released.wait_while(self.holds(), |holds| *holds > 0);
+        self.now_ms.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn holds(&self) -> MutexGuard<'_, usize> {
+        self.holds.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Travels with a request to another thread, and is dropped once that thread has answered. A [`VirtualClock`] stands
+/// still meanwhile, so a slow machine makes no request time out. On the real clock it does nothing.
+#[derive(Debug)]
+pub struct ClockHold(Option<Arc<VirtualClock>>);
+
+impl ClockHold {
+    /// Holds the clock of this thread.
+    pub fn take() -> Self {
+        let clock = VIRTUAL.with(|clock| clock.get().cloned());
+        Self(clock.inspect(|clock| *clock.holds() += 1))
+    }
+}
+
+impl Drop for ClockHold {
+    fn drop(&mut self) {
+        if let Some(clock) = &self.0 {
+            *clock.holds() -= 1;
+            clock.released.notify_all();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+
+    use super::*;
+
+    #[test]
+    fn a_virtual_clock_moves_only_by_ticks_and_waits_for_a_hold() {
+        let clock = VirtualClock::start();
+        clock.install();
+        let (start, hold) = (now_ms(), ClockHold::take());
+        let ticking = thread::spawn(move || clock.tick());
+        thread::sleep(Duration::from_millis(20));
+        assert_eq!(now_ms(), start);
+        drop(hold);
+        ticking.join().unwrap();
+        assert_eq!(now_ms(), start + 1);
+    }
 }

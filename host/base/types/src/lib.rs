@@ -9,9 +9,9 @@ mod invalid;
 mod objects;
 mod trouble;
 
-pub use clock::{now_ms, unix_ms};
+pub use clock::{ClockHold, VirtualClock, now_ms, time_of_day, unix_ms};
 pub use document::Document;
 pub use ids::{MemberId, Revision};
 pub use invalid::InvalidValue;
-pub use objects::{Objects, object};
+pub use objects::{Objects, from_json, object};
 pub use trouble::{Trouble, TroubleKind};

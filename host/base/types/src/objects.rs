@@ -12,9 +12,10 @@ use std::marker::PhantomData;
 
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{
-    Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess,
-    Unexpected, VariantAccess, Visitor,
+    Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess,
+    SeqAccess, Unexpected, VariantAccess, Visitor,
 };
+use serde_json::Value;
 
 /// Wraps a deserializer so that structs are read only from objects.
 pub struct Objects<T>(pub T);
@@ -38,25 +39,27 @@ pub fn object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(json: D) -> Result
     json.deserialize_map(Object(PhantomData))
 }
 
-/// Passes on what is read; nested values are read as [`Objects`] again.
-struct Within<V> {
+/// Reads a `T` from JSON that is in memory, as [`Objects`]. The error has the path of the field.
+///
+/// Each other deserializer would have the compiler make the code of `T`, and of all types within it, once more.
+pub fn from_json<T: DeserializeOwned>(
+    json: &Value,
+) -> Result<T, serde_path_to_error::Error<serde_json::Error>> {
+    serde_path_to_error::deserialize(Objects(json))
+}
+
+/// Passes on what is read; nested values are read as [`Objects`] again. `IS_OBJECT` says that a struct is expected. As a
+/// constant, it keeps the compiler from making the code that reads a struct from a list.
+struct Within<V, const IS_OBJECT: bool> {
     visitor: V,
-    /// Whether a struct is expected.
-    is_object: bool,
 }
 
-fn within<V>(visitor: V) -> Within<V> {
-    Within {
-        visitor,
-        is_object: false,
-    }
+fn within<V>(visitor: V) -> Within<V, false> {
+    Within { visitor }
 }
 
-fn only_object<V>(visitor: V) -> Within<V> {
-    Within {
-        visitor,
-        is_object: true,
-    }
+fn only_object<V>(visitor: V) -> Within<V, true> {
+    Within { visitor }
 }
 
 macro_rules! read {
@@ -128,7 +131,7 @@ macro_rules! hand_on {
     )*};
 }
 
-impl<'de, V: Visitor<'de>> Visitor<'de> for Within<V> {
+impl<'de, V: Visitor<'de>, const IS_OBJECT: bool> Visitor<'de> for Within<V, IS_OBJECT> {
     type Value = V::Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -167,7 +170,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Within<V> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<V::Value, A::Error> {
-        match self.is_object {
+        match IS_OBJECT {
             true => Err(A::Error::invalid_type(Unexpected::Seq, &self)),
             false => self.visitor.visit_seq(Objects(items)),
         }

@@ -10,6 +10,7 @@
 //!   `steering`: `run` and `test` for a steering policy.
 //! * `account` binds a provider for these. `recording`: the files of `--record` and `--replay`.
 
+#![allow(clippy::disallowed_methods, reason = "commands run in real time")]
 #![forbid(unsafe_code)]
 
 mod account;

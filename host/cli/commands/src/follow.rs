@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_api_client::{CallError, Reply};
+use portolan_api_client::{Reply, read};
 use portolan_consensus::JournalEvent;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -69,7 +69,7 @@ pub(crate) async fn print<T: StreamItem, A>(
         if session.json() {
             return session.show_json(reply.json());
         }
-        let items: Vec<T> = serde_json::from_value(for_display(stored)).map_err(CallError::from)?;
+        let items: Vec<T> = read(&for_display(stored))?;
         return session.print_text(lines(&items).trim_end().into());
     };
     let mut follower = Follower::<T> {
@@ -137,7 +137,8 @@ impl<T: StreamItem> Follower<'_, T> {
     }
 
     fn print(&mut self, event: Value) -> Result<(), ClientError> {
-        let seen: T = serde_json::from_value(event.clone()).map_err(|error| {
+        let seen: T = portolan_types::from_json(&event).map_err(|error| {
+            let error = error.inner();
             ClientError::Failed(format!("cannot read the event {event}: {error}"))
         })?;
         if self.last.as_ref().is_some_and(|last| !seen.is_after(last)) {

@@ -6,6 +6,7 @@
 //!                      └──────> tables for people, JSON for programs
 //! ```
 
+#![allow(clippy::disallowed_methods, reason = "commands run in real time")]
 #![forbid(unsafe_code)]
 
 mod access;

@@ -10,6 +10,7 @@
 //!
 //! The members are ordinary daemons, and know nothing of the demo. It uses their API and command line (`group`).
 
+#![allow(clippy::disallowed_methods, reason = "commands run in real time")]
 #![forbid(unsafe_code)]
 
 mod clients;

@@ -1,8 +1,6 @@
 //! Metrics: `portolan_shards_*`. Only the leader has those of a cluster's state, and drops them when it stops
 //! leading.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use prometheus::{GaugeVec, IntCounterVec, IntGaugeVec, Opts, Registry};
 
 use crate::events::EventKind;
@@ -73,10 +71,9 @@ impl ClusterMetrics {
                 .with_label_values(&[namespace, cluster, state])
                 .set(count);
         }
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
         self.last_probe
             .with_label_values(&[namespace, cluster])
-            .set(now.map_or(0.0, |time| time.as_secs_f64()));
+            .set(portolan_types::now_ms() as f64 / 1_000.0);
     }
 
     pub(crate) fn queue(&self, ClusterRef { namespace, cluster }: &ClusterRef, queue: &Migrations) {

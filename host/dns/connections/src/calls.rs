@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_dns::{
@@ -11,7 +11,7 @@ use portolan_dns::{
 };
 use portolan_sandbox::quota::{Priority, QuotaAccount};
 use portolan_steering_store::{Scope, SteeringError};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::binding_watch::BindingWatch;
 use super::leaders_quota;

@@ -2,13 +2,13 @@
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
-use std::time::Instant;
 
 use portolan_health::{Check, Elsewhere, LineVote, Pace, Tally, TargetState};
 use portolan_lines::targets::{self, Target, TargetId};
 use portolan_lines::{Service, Site, uplinks};
 use portolan_steering_store::{SteeringOptions, SteeringSnapshot};
 use portolan_types::MemberId;
+use tokio::time::Instant;
 
 use crate::evaluator::Writes;
 use crate::line_verdicts::{LineJudge, RESTART_MS};

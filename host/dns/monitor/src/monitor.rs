@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_health::{ProbeFailure, Probed, TargetState};
@@ -10,7 +10,7 @@ use portolan_lines::targets::{Target, TargetId};
 use portolan_steering_store::{SteeringOptions, SteeringSnapshot, SteeringStore};
 use portolan_types::now_ms;
 use tokio::sync::Notify;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::observations::OwnObservations;

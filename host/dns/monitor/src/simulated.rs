@@ -2,7 +2,7 @@
 //! Only the network and the store are left out.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use portolan_dns::LineCode;
 use portolan_health::{ProbeFailure, Probed};
@@ -11,6 +11,7 @@ use portolan_policies::Advices;
 use portolan_steering_store::{SnapshotHealth, SteeringOptions, SteeringSnapshot};
 use portolan_types::MemberId;
 use rand::Rng;
+use tokio::time::Instant;
 
 use crate::assignment::changed_owners;
 use crate::evaluator::Writes;

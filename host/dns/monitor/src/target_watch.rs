@@ -1,11 +1,10 @@
 //! Turns one member's probes of one target into its observations. Pure: times and randomness are arguments.
 
-use std::time::Instant;
-
 use portolan_health::{
     Elsewhere, LineTally, LineVote, Pace, ProbeFailure, ProbeOutcome, Probed, Tally, TargetState,
 };
 use portolan_lines::targets::{Target, TargetId};
+use tokio::time::Instant;
 
 use crate::observations::TargetObservation;
 use crate::vantage::Vantage;

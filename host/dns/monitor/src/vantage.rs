@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
-use std::time::Instant;
 
 use parking_lot::Mutex;
 use portolan_health::Elsewhere;
@@ -10,6 +9,7 @@ use portolan_lines::targets::{Target, TargetId};
 use portolan_lines::{Service, Site, checks_at};
 use portolan_steering_store::SteeringSnapshot;
 use portolan_types::MemberId;
+use tokio::time::Instant;
 
 /// Targets that answer for one another: if one is reached, the failure of another is not the observer's own.
 type Peers = BTreeMap<TargetId, IpAddr>;

@@ -2,12 +2,13 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
 
+use futures_util::future::BoxFuture;
 use portolan_consensus::Member;
 use portolan_types::Revision;
 use prometheus::Registry;
 use tokio::net::{TcpListener, UdpSocket};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::follow::{self, Catalogs};
@@ -87,7 +88,12 @@ impl Nameserver {
     }
 
     /// Answers queries and follows the store until `shutdown`.
-    pub async fn run(self, shutdown: CancellationToken) {
+    pub fn run(self, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
+        // Behind `dyn`, the server is compiled in this crate, which is built for speed.
+        Box::pin(self.serve(shutdown))
+    }
+
+    async fn serve(self, shutdown: CancellationToken) {
         tracing::info!(address = %self.address, "dns server listens");
         let shared = &self.shared;
         tokio::join!(

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Instant;
 
 use hickory_proto::rr::LowerName;
+use tokio::time::Instant;
 
 use crate::answer::Kind;
 use crate::follow::Catalogs;

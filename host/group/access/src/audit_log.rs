@@ -2,13 +2,13 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use portolan_consensus::documents::encode;
 use portolan_consensus::{Error as StoreError, Space, Txn};
 use portolan_types::now_ms;
 use tokio::sync::{Mutex, mpsc};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::access::Access;
 use crate::audit::{AuditEntry, DOWNLOAD, EXPORT, PREFIX, PUSH, REFUSED};

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_consensus::documents::{Documents, LostRace as _, Stored, guarded_put, until_settled};
 use portolan_consensus::{ClusterKey, Consistency, Member, MemberId, Revision, Scan, Space, Txn};
 use portolan_types::now_ms;
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::KeyringError;

@@ -1,14 +1,14 @@
 //! Transactions, pages, watches and leases on a group of one.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
 use portolan_consensus::{Consistency, Revision, Scan, Space, Txn, testing};
 use prometheus::Registry;
 use tempfile::TempDir;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::*;

@@ -1,12 +1,13 @@
 //! Transactions: compare, then one list of steps or the other, all at one revision.
 
 use std::collections::HashSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use portolan_consensus::{
     Consistency, Error as StoreError, Key, Record, Revision, Space, State, Txn,
 };
+use tokio::time::Instant;
 
 use crate::error::KvError;
 use crate::item::Item;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use ipnet::IpNet;
 use portolan_outbound::{Outbound, Reach, SetupError, why};
@@ -13,6 +13,7 @@ use rand::Rng as _;
 use reqwest::header::{HeaderMap, RETRY_AFTER};
 use reqwest::{Client, Response};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::alarms::Delivery;
 use crate::answer::{Rejection, judge};
@@ -324,7 +325,7 @@ impl Inner {
         let sent = client.post(url).json(&body).send().await;
         let response = sent.map_err(|error| AttemptError::broken(error, timeout))?;
         let status = response.status();
-        let retry_after = retry_after(response.headers(), SystemTime::now());
+        let retry_after = retry_after(response.headers(), portolan_types::time_of_day());
         let answer = text(response)
             .await
             .map_err(|error| AttemptError::broken(error, timeout))?;

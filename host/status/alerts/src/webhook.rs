@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use portolan_sandbox::{Access, BindingLimits, HostGrant, Proxy};
-use portolan_types::{Objects, TroubleKind};
+use portolan_types::{TroubleKind, from_json};
 use schemars::JsonSchema;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, Serialize};
@@ -257,7 +257,7 @@ impl Webhook {
         unmask: impl FnOnce(&mut WebhookSpec) -> Result<(), WebhookError>,
     ) -> Result<Self, WebhookError> {
         check_name(name)?;
-        let mut spec: WebhookSpec = serde_path_to_error::deserialize(Objects(body))?;
+        let mut spec: WebhookSpec = from_json(&body)?;
         if spec.name.as_ref().is_some_and(|given| given != name) {
             return Err(WebhookError::new("name", format!("the path says {name}")));
         }

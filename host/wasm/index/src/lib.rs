@@ -6,6 +6,7 @@
 //! * `entry`: one version of a plugin. `location`: where its component is. `version`: which one is the newest.
 //! * `directory`: the entries for the components in a directory.
 
+#![allow(clippy::disallowed_methods, reason = "commands run in real time")]
 #![forbid(unsafe_code)]
 
 mod directory;

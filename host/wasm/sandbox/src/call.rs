@@ -1,10 +1,11 @@
 //! One call: a slot, a fresh instance, its limits, and its result.
 
-use std::pin::Pin;
+use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument as _;
@@ -23,9 +24,12 @@ use crate::state::State;
 use crate::{CallError, CallSite, Limits, Plugin, PolicyError, ProviderError};
 
 /// The work of a call in its store.
-type Run<T> = Box<dyn for<'a> FnOnce(&'a Exports, &'a mut Store<State>) -> Running<'a, T> + Send>;
+type Run = Box<dyn for<'a> FnOnce(&'a Exports, &'a mut Store<State>) -> Running<'a> + Send>;
 
-type Running<'a, T> = Pin<Box<dyn Future<Output = wasmtime::Result<T>> + Send + 'a>>;
+type Running<'a> = BoxFuture<'a, wasmtime::Result<Untyped>>;
+
+/// What a function has returned. Without its type, the code around a call is compiled once, and only in this crate.
+type Untyped = Box<dyn Any + Send>;
 
 /// Why the result of a function is no success.
 pub(crate) enum Rejection {
@@ -68,15 +72,18 @@ impl BoundPlugin {
         accept: impl FnOnce(R, Option<&str>) -> Result<T, Rejection>,
     ) -> Result<T, CallError> {
         let (inner, at) = (&self.plugin.inner, self.site(function));
-        let run: Run<R> =
-            Box::new(move |exports, store| Box::pin(exports.call(store, function, arguments)));
+        let run: Run = Box::new(move |exports, store| {
+            Box::pin(async move {
+                let returned: R = exports.call(store, function, arguments).await?;
+                Ok(Box::new(returned) as Untyped)
+            })
+        });
         let span = portolan_trace::child!("plugin.call", plugin = %at.plugin, function);
-        let own = &self.binding.grants.access.limits;
-        let limits = own.apply(&inner.limits, &self.plugin.manifest().limits);
-        let returned = admitted(inner, &self.binding, limits, &at, http, run);
-        let returned = returned.instrument(span.clone()).await;
+        let returned = self.run(&at, http, run).instrument(span.clone()).await;
         let result = returned.and_then(|(value, denial)| {
-            accept(value, denial.as_deref()).map_err(|rejection| {
+            #[expect(clippy::expect_used, reason = "`run` has just boxed an `R`")]
+            let value = value.downcast().expect("the type that was boxed");
+            accept(*value, denial.as_deref()).map_err(|rejection| {
                 let at = at.clone();
                 let error = match rejection {
                     Rejection::Provider(error) => CallError::Provider { at, error },
@@ -94,6 +101,18 @@ impl BoundPlugin {
         }
         settle(inner, &at, result.as_ref().err());
         result
+    }
+
+    fn run<'a>(
+        &'a self,
+        at: &'a CallSite,
+        http: Http,
+        run: Run,
+    ) -> BoxFuture<'a, Result<(Untyped, Option<String>), CallError>> {
+        let inner = &self.plugin.inner;
+        let own = &self.binding.grants.access.limits;
+        let limits = own.apply(&inner.limits, &self.plugin.manifest().limits);
+        Box::pin(admitted(inner, &self.binding, limits, at, http, run))
     }
 
     /// Whether the plugin exports version 0.1.0 of its interface.
@@ -117,14 +136,14 @@ impl BoundPlugin {
 
 /// Checks everything that needs no instance, waits for a slot, and runs the call on the sandbox's
 /// threads. Returns the result and the last denial.
-async fn admitted<T: Send + 'static>(
+async fn admitted(
     inner: &Arc<Inner>,
     binding: &Arc<Binding>,
     limits: Limits,
     at: &CallSite,
     http: Http,
-    run: Run<T>,
-) -> Result<(T, Option<String>), CallError> {
+    run: Run,
+) -> Result<(Untyped, Option<String>), CallError> {
     if let Err(error) = &binding.fits {
         return Err(CallError::Binding {
             at: at.clone(),
@@ -200,14 +219,14 @@ async fn slot(
 /// Runs the call in its own instance. Nothing that a plugin does to its memory outlives the call,
 /// so a fault, a secret or a leak of one call cannot reach the next. Returns the result and the
 /// last denial.
-async fn instance<T>(
+async fn instance(
     inner: &Arc<Inner>,
     binding: Arc<Binding>,
     limits: &Limits,
     at: CallSite,
     budget: Budget,
-    run: Run<T>,
-) -> Result<(T, Option<String>), CallError> {
+    run: Run,
+) -> Result<(Untyped, Option<String>), CallError> {
     let _ticking = inner.sandbox.ticker.tick();
     let log = CallLog::new(at.clone(), limits, inner.sandbox.journal.clone());
     let mut store = Store::new(

@@ -4,7 +4,7 @@ use portolan_stub::{Answer, Stub};
 use portolan_tests::{AliStub, Client, Cluster, Port, Setup, eventually};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
-use tokio_util::task::AbortOnDropHandle;
+use tokio::task::JoinSet;
 
 use super::{done, shows};
 use crate::dns::in_sync;
@@ -108,9 +108,7 @@ pub(super) async fn steer(group: &mut Cluster) {
     let port = Port::reserve();
     let listen = async |host| {
         let listener = TcpListener::bind((host, port.number())).await.unwrap();
-        AbortOnDropHandle::new(tokio::spawn(async move {
-            while listener.accept().await.is_ok() {}
-        }))
+        JoinSet::from_iter([async move { while listener.accept().await.is_ok() {} }])
     };
     let (_sh, gz) = (listen(SH).await, listen(GZ).await);
     bind_ali(&client, &ali.url(), &server).await;

@@ -18,6 +18,7 @@ use crate::params::{Names, Params};
 use crate::route::{Route, route};
 use crate::{ApiError, Shared};
 
+#[inline]
 pub(crate) fn routes() -> Vec<Route> {
     let at = |path: &str| route(format!("{ROOT}{path}"), Scope::Dns);
     vec![

@@ -28,6 +28,7 @@ pub(crate) struct HistoryLimit {
     pub(crate) limit: Option<usize>,
 }
 
+#[inline]
 pub(crate) fn routes() -> Vec<Route> {
     let at = |path: &str| route(format!("{ROOT}/zones/{{zone}}{path}"), Scope::Dns);
     vec![

@@ -14,6 +14,7 @@ use crate::replies::Accepted;
 use crate::route::{Route, route};
 use crate::{ApiError, Shared};
 
+#[inline]
 pub(crate) fn routes() -> Vec<Route> {
     let at = |path: &str| route(format!("{ROOT}{path}"), Scope::Dns);
     vec![

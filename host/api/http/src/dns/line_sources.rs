@@ -19,6 +19,7 @@ use crate::{ApiError, ApiState, Shared};
 /// The command line reads larger files itself, and sends their networks packed.
 const FILE_LIMIT: usize = 64 << 20;
 
+#[inline]
 pub(crate) fn routes() -> impl Iterator<Item = Route> {
     let of_one = |path: &str| {
         route(

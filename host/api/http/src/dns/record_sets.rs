@@ -24,6 +24,7 @@ use crate::{ApiError, ApiState, Shared};
 /// The zone, the name and the type.
 type SetPath = (String, String, String);
 
+#[inline]
 pub(crate) fn routes() -> Vec<Route> {
     let at = |path: &str| {
         route(

@@ -16,6 +16,7 @@ use crate::resource::{self, Patchable, Served, WriteRequest};
 use crate::route::{Route, route};
 use crate::{ApiError, ApiState};
 
+#[inline]
 pub(crate) fn routes() -> impl Iterator<Item = Route> {
     let [_, one_service] = resource::routes::<ServiceResource>();
     let list_services =

@@ -33,6 +33,7 @@ const FILE_LIMIT: usize = 16 << 20;
 /// A workbook unpacks to many times its size, so files are read one at a time.
 static READER: Semaphore = Semaphore::const_new(1);
 
+#[inline]
 pub(crate) fn routes() -> [Route; 2] {
     let at = |path: &str| route(format!("{ROOT}/zones/{{zone}}/{path}"), Scope::Dns);
     [

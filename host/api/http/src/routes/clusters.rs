@@ -14,11 +14,13 @@ fn in_cluster(path: &str) -> Route {
     at(&format!("/{{namespace}}/clusters/{{cluster}}{path}"))
 }
 
+#[inline]
 pub(super) fn all() -> Vec<Route> {
     let parts = [clusters(), nodes(), slots()];
     parts.into_iter().flatten().collect()
 }
 
+#[inline]
 fn clusters() -> Vec<Route> {
     vec![
         route("/api/v1/controller/leader", Scope::Status).get(shards::leader, "Get the leader"),
@@ -55,6 +57,7 @@ fn clusters() -> Vec<Route> {
     ]
 }
 
+#[inline]
 fn nodes() -> Vec<Route> {
     vec![
         in_cluster("/shards")
@@ -87,6 +90,7 @@ fn nodes() -> Vec<Route> {
     ]
 }
 
+#[inline]
 fn slots() -> Vec<Route> {
     vec![
         in_cluster("/migrate")

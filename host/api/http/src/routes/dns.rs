@@ -13,6 +13,7 @@ fn at(path: &str) -> Route {
     route(format!("{ROOT}{path}"), Scope::Dns)
 }
 
+#[inline]
 pub(super) fn native() -> Vec<Route> {
     resources::routes()
         .chain(zones())
@@ -27,6 +28,7 @@ pub(super) fn native() -> Vec<Route> {
         .collect()
 }
 
+#[inline]
 fn zones() -> Vec<Route> {
     vec![
         at("/providers/{name}/check").post(dns::check_provider, "Check a provider"),
@@ -65,6 +67,7 @@ fn zones() -> Vec<Route> {
     ]
 }
 
+#[inline]
 fn lines() -> Vec<Route> {
     vec![
         at("/sites/{code}/drain").post(sites::drain, "Drain a site"),
@@ -84,6 +87,7 @@ fn lines() -> Vec<Route> {
     ]
 }
 
+#[inline]
 pub(super) fn contract() -> Vec<Route> {
     vec![
         route("/v1", Scope::Public)

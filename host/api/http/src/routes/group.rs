@@ -12,6 +12,7 @@ use crate::{
     status, tls,
 };
 
+#[inline]
 pub(super) fn operations() -> Vec<Route> {
     vec![
         route("/", Scope::Public)
@@ -41,6 +42,7 @@ pub(super) fn operations() -> Vec<Route> {
     ]
 }
 
+#[inline]
 pub(super) fn plugins() -> Vec<Route> {
     let at = |path| route(format!("/api/v1/plugins{path}"), Scope::Plugins);
     vec![
@@ -56,6 +58,7 @@ pub(super) fn plugins() -> Vec<Route> {
     ]
 }
 
+#[inline]
 pub(super) fn members() -> Vec<Route> {
     let at = |path| route(format!("/api/v1/members{path}"), Scope::Members);
     vec![
@@ -91,6 +94,7 @@ pub(super) fn members() -> Vec<Route> {
     ]
 }
 
+#[inline]
 pub(super) fn access() -> Vec<Route> {
     let at = |path| route(format!("/api/v1/access{path}"), Scope::Access);
     vec![

@@ -12,6 +12,7 @@ use crate::resource::routes_at;
 use crate::route::{Route, route};
 use crate::sites;
 
+#[inline]
 pub(super) fn all() -> Vec<Route> {
     let mut routes = vec![
         route(SITES, Scope::Sites).get(sites::list, "List whole sites"),
@@ -47,6 +48,7 @@ fn of_plan(rest: &str) -> Route {
     route(format!("{PLANS}/{{id}}{rest}"), Scope::Sites)
 }
 
+#[inline]
 fn moving(direction: Direction, summary: &str) -> Route {
     let create = move |state, site, request| sites::create_plan(direction, state, site, request);
     of_site(&format!("/{direction}"))
@@ -54,6 +56,7 @@ fn moving(direction: Direction, summary: &str) -> Route {
         .also(|it| it.may_take::<PlanRequest>())
 }
 
+#[inline]
 fn acting(action: PlanAction, summary: &str) -> Route {
     let act = move |state, client, id, step| sites::act(action, state, client, id, step);
     of_plan(&format!("/{action}")).post(act, summary)

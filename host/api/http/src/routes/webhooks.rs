@@ -7,12 +7,14 @@ use crate::resource::{Served as _, routes_at};
 use crate::route::{Route, route};
 use crate::webhooks;
 
+#[inline]
 pub(super) fn all() -> Vec<Route> {
     let current = at("/api/v1/webhooks", "");
     let deprecated = at(WebhookResource::PATH, " under DNS").map(Route::that_is_deprecated);
     current.into_iter().chain(deprecated).collect()
 }
 
+#[inline]
 fn at(path: &str, suffix: &str) -> [Route; 3] {
     let [all, one] = routes_at::<WebhookResource>(path, suffix);
     let test = route(format!("{path}/{{name}}/test"), WebhookResource::SCOPE)

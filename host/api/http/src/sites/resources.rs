@@ -4,7 +4,7 @@
 use portolan_access::Scope;
 use portolan_api_types::resource::NoOptions;
 use portolan_api_types::sites::{CredentialResource, HookResource, WindowResource, WindowView};
-use portolan_types::Objects;
+use portolan_types::from_json;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -97,7 +97,7 @@ fn parse<T: DeserializeOwned>(name: &str, mut body: Value) -> Result<T, ApiError
     if body["value"].is_number() {
         return Err(ApiError::invalid("must be a text").at("value"));
     }
-    serde_path_to_error::deserialize(Objects(&body)).map_err(|error| ApiError {
+    from_json(&body).map_err(|error| ApiError {
         at: Some(error.path().to_string()).filter(|path| path != "."),
         ..ApiError::invalid(error.inner().to_string())
     })

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::Router;
 use axum::routing::get;
@@ -11,6 +11,7 @@ use portolan_tls::TlsFiles;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::Daemon;
@@ -39,7 +40,7 @@ impl Server {
             gate.clone(),
             Security::new(is_open, Arc::new(certificates), 256),
             || 1_024,
-            stop.clone().cancelled_owned(),
+            stop.clone(),
         ));
         Self {
             address,

@@ -1,7 +1,8 @@
 //! Scenarios for a single node.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::rig::Rig;

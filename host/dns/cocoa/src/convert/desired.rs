@@ -68,5 +68,6 @@ pub(super) fn at(rest: impl std::fmt::Display) -> String {
 
 /// A document in which missing fields have their default values.
 pub(super) fn with_defaults<T: DeserializeOwned>(body: Value) -> Result<T, SteeringError> {
-    serde_json::from_value(body).map_err(|error| SteeringError::invalid("", error.to_string()))
+    portolan_types::from_json(&body)
+        .map_err(|error| SteeringError::invalid("", error.inner().to_string()))
 }

@@ -4,9 +4,10 @@
 //! still up does not show this: when an uplink breaks or returns, the targets turn one after another. So the vote is
 //! "down" only if a probe elsewhere succeeded *between* two failures in a row here.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::probe::{ProbeFailure, Probed};
 use super::state::TargetState;

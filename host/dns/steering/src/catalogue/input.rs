@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use portolan_steering_store::SteeringError;
-use portolan_types::Objects;
+use portolan_types::from_json;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -20,7 +20,7 @@ pub(crate) fn named_by_path(field: &'static str) -> impl FnMut(&mut schemars::Sc
 
 /// Parses a body. The error names the field by its path.
 pub(crate) fn parse<T: DeserializeOwned>(body: Value) -> Result<T, SteeringError> {
-    serde_path_to_error::deserialize(Objects(body)).map_err(|error| {
+    from_json(&body).map_err(|error| {
         let at = match error.path().to_string() {
             root if root == "." => String::new(),
             path => path,

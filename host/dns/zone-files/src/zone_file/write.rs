@@ -1,7 +1,5 @@
 //! Writes the desired records of a zone as a zone file. Pure.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use portolan_dns::{DomainName, RecordKey, ZoneName};
 use portolan_rdata::{is_known, zonefile};
 
@@ -58,6 +56,5 @@ fn of(zone: &str, key: &RecordKey, set: &DesiredSet) -> Vec<String> {
 
 /// Serials of later files are higher.
 fn now() -> u32 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(1, |since| since.as_secs() as u32)
+    (portolan_types::now_ms() / 1_000).max(1) as u32
 }

@@ -1,13 +1,14 @@
 //! The work on certificates: each member renews its own, the leader founds and rotates the authority.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_store::{ClusterId, Consistency, MemberId, Revision, Space, State, Txn};
 use portolan_tls::{CertificateInfo, Fingerprint};
 use portolan_types::now_ms;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::authorities::{Authorities, CertificateReport, CertificateReports};

@@ -1,11 +1,12 @@
 //! What this member knows of its group: the group's id and key, and its own `member.json`.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use portolan_seal::ClusterKey;
 use portolan_store::{ClusterId, Incarnation, MemberId, MemberNode};
+use tokio::time::Instant;
 
 use crate::certificates::credentials::Tls;
 use crate::directory::{DataDir, MemberFile};

@@ -1,9 +1,10 @@
 //! When the leader committed what: how long a member has lacked an entry tells more than how many it lacks.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 /// With one sample a second, a lag of up to ten minutes is told exactly.
 const MAX_SAMPLES: usize = 600;

@@ -1,11 +1,12 @@
 //! The group as one member sees it, for those who judge its health.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::Instant as _;
 use portolan_store::MemberId;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::member::Member;
 

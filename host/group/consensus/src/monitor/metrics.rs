@@ -89,7 +89,7 @@ impl Member {
 
 /// The moment `ago` before now.
 fn moment(ago: Duration) -> Moment {
-    let now = SystemTime::now()
+    let now = portolan_types::time_of_day()
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
     u64::try_from(now.saturating_sub(ago).as_nanos()).unwrap_or(u64::MAX)

@@ -1,11 +1,12 @@
 //! How far away the other members are: the leader measures the round trip to each.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use portolan_store::MemberId;
+use tokio::time::Instant;
 
 use crate::member::{Member, WeakMember};
 

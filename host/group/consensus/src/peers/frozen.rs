@@ -201,15 +201,15 @@ fn this_release_has_fixtures_of_its_frames() {
     let is_there = file.exists();
     if env::var_os("PORTOLAN_FIXTURES").is_none() {
         assert!(
-            is_there,
+            is_there || release.ends_with("-dev"),
             "{} is missing: run `make fixtures`",
             file.display()
         );
         return;
     }
     assert!(
-        !is_there,
-        "{} is frozen; if portolan {release} was never released, remove its directory first",
+        !is_there && !release.ends_with("-dev"),
+        "{} is not written: a new release needs a new version, without -dev",
         file.display()
     );
     let lines = samples()

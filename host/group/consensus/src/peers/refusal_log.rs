@@ -2,9 +2,10 @@
 
 use std::fmt::Display;
 use std::net::IpAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 /// More lines than this in a minute would help nobody, and could fill the disk.
 const LINES: u64 = 30;

@@ -1,11 +1,14 @@
 //! The thread that keeps the checkpoint up to date with the state.
 
+#![expect(clippy::disallowed_methods, reason = "this thread runs in real time")]
+
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use portolan_types::ClockHold;
 use prometheus::{Histogram, IntCounter};
 use tokio::sync::{oneshot, watch};
 
@@ -23,7 +26,17 @@ pub struct CheckpointMetrics {
     pub rows: IntCounter,
 }
 
-type Reply<T> = oneshot::Sender<Result<T, CheckpointError>>;
+struct Reply<T> {
+    sender: oneshot::Sender<Result<T, CheckpointError>>,
+    _hold: ClockHold,
+}
+
+impl<T> Reply<T> {
+    fn send(self, result: Result<T, CheckpointError>) {
+        // The caller may be gone; then nobody needs the answer.
+        let _ = self.sender.send(result);
+    }
+}
 
 enum Job {
     /// Write what changed; reply with an image that the checkpoint covers.
@@ -108,7 +121,11 @@ impl Checkpointer {
     }
 
     async fn request<T>(&self, job: impl FnOnce(Reply<T>) -> Job) -> Result<T, CheckpointError> {
-        let (reply, answer) = oneshot::channel();
+        let (sender, answer) = oneshot::channel();
+        let reply = Reply {
+            sender,
+            _hold: ClockHold::take(),
+        };
         self.jobs
             .send(job(reply))
             .map_err(|_| CheckpointError::Ended)?;
@@ -129,13 +146,13 @@ impl CheckpointThread {
         let mut due = Instant::now() + self.interval;
         loop {
             match inbox.recv_timeout(due.saturating_duration_since(Instant::now())) {
-                Ok(Job::Commit(reply)) => drop(reply.send(self.commit())),
-                Ok(Job::Install(image, reply)) => drop(reply.send(self.install(&image))),
+                Ok(Job::Commit(reply)) => reply.send(self.commit()),
+                Ok(Job::Install(image, reply)) => reply.send(self.install(&image)),
                 Ok(Job::Stop(reply)) => {
                     let result = self.commit();
                     // Close the checkpoint before the caller learns that it is closed.
                     drop(self);
-                    drop(reply.send(result));
+                    reply.send(result);
                     return;
                 }
                 Err(RecvTimeoutError::Timeout) => {

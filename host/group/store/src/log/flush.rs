@@ -5,12 +5,18 @@
 //! lock without waiting begins an fsync, and every holder checks for new requests after it unlocks
 //! ([`SharedLog::with`]).
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the log's thread measures the disk in real time"
+)]
+
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use openraft::storage::IOFlushed;
 use parking_lot::{Condvar, Mutex};
+use portolan_types::ClockHold;
 use raft_log::RaftLog;
 use raft_log::api::raft_log_writer::RaftLogWriter;
 use tokio::sync::oneshot;
@@ -64,7 +70,7 @@ impl FsyncWaiter {
 #[derive(Default)]
 struct Queue {
     /// The requests since the last fsync began.
-    waiters: Vec<FsyncWaiter>,
+    waiters: Vec<(FsyncWaiter, ClockHold)>,
     under_way: bool,
 }
 
@@ -112,6 +118,7 @@ impl SharedLog {
 
     /// Notifies `waiter` when everything appended so far is on disk.
     pub(super) fn flush(&self, waiter: FsyncWaiter) {
+        let waiter = (waiter, ClockHold::take());
         self.flusher.queue.lock().waiters.push(waiter);
         begin(&self.flusher, &self.log);
     }
@@ -170,7 +177,7 @@ pub(crate) struct PendingFsync {
     log: Weak<Mutex<RaftLog<LogTypes>>>,
     /// What the log holds on disk after this fsync.
     status: LogStatus,
-    waiters: Vec<FsyncWaiter>,
+    waiters: Vec<(FsyncWaiter, ClockHold)>,
     began: Instant,
 }
 
@@ -183,7 +190,7 @@ impl raft_log::Callback for PendingFsync {
         if let Err(error) = &result {
             tracing::error!(%error, "cannot write the raft log; this member stops");
         }
-        for waiter in self.waiters.drain(..) {
+        for (waiter, _hold) in self.waiters.drain(..) {
             waiter.complete(&result);
         }
     }
@@ -204,7 +211,7 @@ impl Drop for PendingFsync {
             !queue.waiters.is_empty()
         };
         let ended = Err(io::Error::other("the log's thread has ended"));
-        for waiter in lost {
+        for (waiter, _hold) in lost {
             waiter.complete(&ended);
         }
         if more && let Some(log) = self.log.upgrade() {

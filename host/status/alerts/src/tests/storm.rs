@@ -1,8 +1,9 @@
 //! A storm of alarms, against the limits of the chat services.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::pace::{Pace, RateLimiter};
 use crate::{AlarmOptions, Alarms, Condition, Delivery, Digest, MessageState, Webhook};

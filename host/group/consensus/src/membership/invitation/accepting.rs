@@ -1,12 +1,12 @@
 //! The group's side: it makes invitations, and accepts each once.
 
 use std::net::IpAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use portolan_store::{Consistency, MemberId, Revision};
 use portolan_types::now_ms;
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{Admission, Application, Invitation, Invitations, Secret};
 use crate::certificates::authorities::Authorities;

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
@@ -200,7 +200,7 @@ impl Authority {
     pub(super) fn server_until(&self, name: &str, days: i64) -> TlsAcceptor {
         let whole_days = Duration::from_secs(days.unsigned_abs() * 86_400);
         let half_a_day = Duration::from_secs(43_200);
-        let now = SystemTime::now();
+        let now = portolan_types::time_of_day();
         let end = match days < 0 {
             true => now - whole_days - half_a_day,
             false => now + whole_days + half_a_day,

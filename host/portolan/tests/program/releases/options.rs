@@ -5,7 +5,7 @@ use std::fs;
 use portolan::{Config, ConfigError, Loaded, env_name, load};
 use toml::Value;
 
-use crate::{OPTIONS, of_releases};
+use super::{OPTIONS, of_releases};
 
 /// The path of each option in an example file, and its value in TOML.
 fn options(example: &str) -> Vec<(String, &str)> {

@@ -1,7 +1,5 @@
 //! Each fault of the twin does what it says, and ends on request.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests fail like tests")]
-
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -4,12 +4,6 @@
 //! `tests/fixtures/<version>-<commit>` has them for each release. `make fixtures` adds the present one; what is there
 //! never changes.
 
-#![allow(
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "helpers of tests fail like tests"
-)]
-
 mod api;
 mod commands;
 mod options;
@@ -58,7 +52,9 @@ fn this_release_has_fixtures_of_its_interfaces() {
         (OPENAPI, description()),
     ];
     let prefix = format!("{VERSION}-");
+    let is_released = !VERSION.ends_with("-dev");
     if env::var_os("PORTOLAN_FIXTURES").is_some() {
+        assert!(is_released, "a new release needs a version without -dev");
         let release = fixtures().join(format!("{prefix}{COMMIT}"));
         assert!(!release.exists(), "{} is frozen", release.display());
         fs::create_dir(&release).unwrap();
@@ -72,6 +68,9 @@ fn this_release_has_fixtures_of_its_interfaces() {
             release.to_string_lossy().starts_with(&prefix)
         };
         let is_there = of_releases(name).iter().any(is_ours);
-        assert!(is_there, "{VERSION} has no {name}: run `make fixtures`");
+        assert!(
+            is_there || !is_released,
+            "{VERSION} has no {name}: run `make fixtures`"
+        );
     }
 }

@@ -1,11 +1,6 @@
 //! The program, as an operator meets it: exit codes, error messages, signals.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a test"
-)]
+#![allow(clippy::disallowed_methods, reason = "it starts real processes")]
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

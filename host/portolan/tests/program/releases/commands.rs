@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::{Arg, ArgAction, Command};
 use portolan::cli::tree;
 
-use crate::{COMMANDS, of_releases};
+use super::{COMMANDS, of_releases};
 
 const REQUIRED: &str = " is required";
 /// Commands that only the program itself runs.

@@ -1,11 +1,7 @@
 //! The commands that the documentation shows exist, and so do the pages and headings that it links to, and the tests
 //! that it names. The generated pages are current.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests fail like tests")]
-
-#[path = "documentation/grammar.rs"]
 mod grammar;
-#[path = "documentation/reference.rs"]
 mod reference;
 
 use std::collections::BTreeSet;

@@ -1,7 +1,5 @@
 //! The twin passes the suite that every engine must pass.
 
-#![allow(clippy::panic, reason = "helpers of tests fail like tests")]
-
 use std::sync::Arc;
 
 use async_trait::async_trait;

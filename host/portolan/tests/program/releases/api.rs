@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::{OPENAPI, description, of_releases};
+use super::{OPENAPI, description, of_releases};
 
 /// The routes of a release without an OpenAPI document, as `METHOD PATH`.
 const ROUTES: &str = "routes.txt";

@@ -1,0 +1,76 @@
+"""The cache: its copy of a checkout, and the limit of its size."""
+
+import fcntl
+import os
+import shutil
+
+from cache import trim
+from mirror import content, git, sources, sync
+
+
+def commit(root):
+    git(root, "add", "--all")
+    git(root, "-c", "user.name=a", "-c", "user.email=a@example.test", "commit", "--quiet", "--message=a")
+
+
+def tree(root):
+    return git(root, "rev-parse", "HEAD"), {name: content(root / name) for name in sources(root)}
+
+
+def test_the_copy_follows_any_checkout_and_only_what_differs_is_written(tmp_path):
+    first, clone, copy = tmp_path / "first", tmp_path / "clone", tmp_path / "copy"
+    git(tmp_path, "init", "--quiet", "first")
+    for name in ("same.rs", "changed.rs", "gone/deep/file.rs", "becomes-a-file/file.rs", "becomes-a-folder", "run"):
+        (first / name).parent.mkdir(parents=True, exist_ok=True)
+        (first / name).write_text(name)
+    (first / ".gitignore").write_text("/target\n")
+    (first / "link").symlink_to("gone")
+    commit(first)
+    sync(first, copy)
+    assert tree(copy) == tree(first)
+    (copy / "target").write_text("built")
+    for name in ("same.rs", "changed.rs", ".git/HEAD"):
+        os.utime(copy / name, (1, 1))
+
+    git(tmp_path, "clone", "--quiet", "first", "clone")
+    sync(clone, copy)
+    assert (copy / ".git/HEAD").stat().st_mtime == 1
+
+    # As after a checkout of older files: cargo must still see that this one has changed.
+    (clone / "changed.rs").write_text("changed")
+    os.utime(clone / "changed.rs", (0, 0))
+    shutil.rmtree(clone / "gone")
+    shutil.rmtree(clone / "becomes-a-file")
+    (clone / "becomes-a-file").write_text("")
+    (clone / "becomes-a-folder").unlink()
+    (clone / "becomes-a-folder").mkdir()
+    (clone / "becomes-a-folder/file.rs").write_text("")
+    (clone / "run").chmod(0o755)
+    commit(clone)
+    (clone / "not committed.rs").write_text("")
+    sync(clone, copy)
+    assert tree(copy) == tree(clone)
+    assert not (copy / "gone").exists() and (copy / "target").read_text() == "built"
+    assert (copy / "same.rs").stat().st_mtime == 1 and (copy / "changed.rs").stat().st_mtime > 1
+
+
+def test_beyond_its_limit_the_cache_loses_whole_compilations_and_the_oldest_first(tmp_path):
+    profile = tmp_path / "debug"
+    for age in range(4):
+        unit = f"crate-{age:016x}"
+        for name in (f".fingerprint/{unit}/lib", f"deps/lib{unit}.rlib", f"build/{unit}/out/code.rs", f"deps/{unit}.d"):
+            (profile / name).parent.mkdir(parents=True, exist_ok=True)
+            (profile / name).write_bytes(bytes(25))
+            os.utime(profile / name, (100 - age, 100 - age))
+
+    def left():
+        return sorted(path.name.split("-")[1][15] for path in profile.glob("*/*crate-*"))
+
+    trim(tmp_path, 400)
+    assert len(left()) == 16
+    with (profile / ".cargo-lock").open("w") as building:
+        fcntl.flock(building, fcntl.LOCK_EX)
+        trim(tmp_path, 300)
+        assert len(left()) == 16
+    trim(tmp_path, 300)
+    assert left() == list("00001111")
