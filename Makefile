@@ -8,7 +8,8 @@ DIST      := plugins/dist
 WASM      := wasm32-wasip2
 # As in host/wasm/included/build.rs, so that both use the same build.
 FOR_WASM  := CARGO_BUILD_BUILD_DIR=$(CURDIR)/target RUSTC_WORKSPACE_WRAPPER= cargo
-AS_PLUGIN := --target $(WASM) --profile plugin
+# It is the first build of the gate, which must not mend a Cargo.lock that was not committed.
+AS_PLUGIN := --target $(WASM) --profile plugin $(if $(LINTED),--locked)
 GATE      := python3 -B tests/gate
 # The commit that `make upgrade-test` upgrades from: 0.2.0.
 LAST_RELEASE := 6b3b7ed3
@@ -83,7 +84,7 @@ install-test: packages plugins
 ## target/debug/portolan. With the whole workspace, so that all crates have the features that the tests need.
 daemon: plugins
 	cargo build --workspace --bin portolan
-	@! command -v python3 >/dev/null || $(GATE) trim
+	-@if python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then $(GATE) trim; fi
 
 ## The conformance suite of the providers, or of one: `make conformance PROVIDER=alidns`.
 conformance: packages go-plugins

@@ -20,9 +20,8 @@ if [ ! -x "$release/portolan" ]; then
   git archive "$commit" | tar --extract --touch --directory "$work/source"
   # A path of its own keeps the release's crates apart from the checkout's: see .cargo/config.toml.
   cp .cargo/rustc.sh "$work"
-  # With the tests' features, which the cache has.
   (cd "$work/source" && CARGO_INCREMENTAL=0 RUSTC_WORKSPACE_WRAPPER=$work/rustc.sh \
-    cargo build --locked --workspace --target-dir "$work/target" --bin portolan --test command >&2)
+    cargo build --locked --workspace --target-dir "$work/target" --bin portolan >&2)
   mv "$work/target/debug/portolan" "$release/portolan"
 fi
 echo "$release/portolan"

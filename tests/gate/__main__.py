@@ -29,7 +29,9 @@ def gate(everything: bool) -> int:
     passes = Passes(cache.folder() / "passes.json", ROOT)
     due = suites.OTHERS if everything else passes.due(suites.OTHERS)
     skipped = [passes.describe(suite) for suite in suites.OTHERS if suite not in due]
-    return check([*suites.LINTS, *suites.CORE, *due], skipped, passes)
+    # A pass proves nothing about the inputs if tests could skip themselves, or ran another program.
+    counts = os.environ.get("PORTOLAN_TESTS_STRICT") and not {"PORTOLAN", "PORTOLAN_BIN"} & os.environ.keys()
+    return check([*suites.LINTS, *suites.CORE, *due], skipped, passes if counts else None)
 
 
 def main() -> int:

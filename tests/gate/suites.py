@@ -131,7 +131,7 @@ OTHERS = [
     stories(
         "commands",
         "command_line dashboard desired_state search tours",
-        "host/cli host/api host/status host/portolan README.md docs/*.md examples/*.* examples/two-sites",
+        "host/cli host/api host/status host/portolan Makefile README.md docs/*.md examples/*.* examples/two-sites",
     ),
     stories(
         "sandbox",
