@@ -14,13 +14,13 @@ GATE      := python3 -B tests/gate
 # The commit that `make upgrade-test` upgrades from: 0.2.0.
 LAST_RELEASE := 6b3b7ed3
 # Those that are targets of their own. `make suite NAME=dns` runs any.
-SUITES    := format licences linters console api clients gateways monitoring sentinel wit
+SUITES    := format licences linters console api clients gateways monitoring sentinel wit examples
 # Property tests and faults are the same in each run. `PROPTEST_RNG_SEED=7 make test` tries others.
 export PROPTEST_RNG_SEED ?= 1
 test suite: export PORTOLAN_FAULTS_SEED ?= $(PROPTEST_RNG_SEED)
 
 .PHONY: $(SUITES) run check test test-all suite gate lint daemon screenshots openapi package packaged package-test
-.PHONY: upgrade-test install-test conformance examples fuzz doc sdk fixtures simulate faults bench plugins guests
+.PHONY: upgrade-test install-test conformance fuzz doc sdk fixtures simulate faults bench plugins guests
 .PHONY: lint-components go-plugins targets packages powerdns valkey fmt clean
 
 ## Build everything and start a group of one on 127.0.0.1:8420, its data in ./portolan-data, that also
@@ -56,10 +56,6 @@ $(SUITES):
 ## The packages under a real systemd, and the commands of the manifests. Needs root.
 package-test:
 	@$(GATE) run package
-
-## The example plugins in all languages, built as their authors would.
-examples:
-	@$(GATE) run examples
 
 ## Formatting, licences, the linters of the other languages, and clippy on all crates.
 lint:

@@ -35,7 +35,7 @@ pub(crate) fn options() -> SandboxOptions {
         // Tests fail on purpose, and often.
         breaker_failures: u32::MAX,
         // Compiled once for all tests, and for their daemons.
-        cache_dir: Some(portolan_tests::target().join("debug/compiled-plugins")),
+        cache_dir: Some(portolan_tests::plugin_cache()),
         ..SandboxOptions::default()
     }
 }

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import os
 import time
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -10,10 +11,19 @@ from typing import Any
 from mirror import content, sources
 from stages import Outcome, Stage, with_needs
 
+# With other seeds, property tests and faults are other tests.
+SEEDS = ("PROPTEST_RNG_SEED", "PORTOLAN_FAULTS_SEED")
+
 
 def matches(name: str, pattern: str) -> bool:
     """A pattern names files, or folders with all that is in them."""
     return fnmatchcase(name, pattern) or fnmatchcase(name, f"{pattern}/*")
+
+
+def is_input(name: str, stage: Stage) -> bool:
+    """The last pattern that matches decides. One that begins with `!` excludes."""
+    last = next((it for it in reversed(stage.inputs) if matches(name, it.removeprefix("!"))), "!")
+    return not last.startswith("!")
 
 
 def digest(file: Path) -> bytes:
@@ -35,12 +45,11 @@ class Passes:
             self.last = {}
 
     def fingerprint(self, suite: Stage) -> str:
-        """Of the commands and the inputs of a suite, and of the stages that it needs."""
+        """Of the seeds, the commands and the inputs of a suite, and of the stages that it needs."""
         stages = with_needs([suite])
-        patterns = {pattern for stage in stages for pattern in stage.inputs}
-        whole = hashlib.sha256(repr([stage.command for stage in stages]).encode())
+        whole = hashlib.sha256(repr([*map(os.environ.get, SEEDS), *(stage.command for stage in stages)]).encode())
         for name, own in self.digests.items():
-            if any(matches(name, pattern) for pattern in patterns):
+            if any(is_input(name, stage) for stage in stages):
                 whole.update(name.encode() + b"\0" + own)
         return whole.hexdigest()
 

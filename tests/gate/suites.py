@@ -17,8 +17,11 @@ OWN_NETWORK = """unshare --map-root-user --net sh -c 'ip link set lo up && exec 
 CLIPPY = """--config 'build.rustc-workspace-wrapper=".cargo/clippy.sh"'"""
 # The test programs of the crate in `tests`.
 PROGRAMS = ("blackbox", "cluster_faults", "conformance", "consensus", "hostile")
+INSTALLERS = ("tests/npm.sh", "tests/python.sh")
+# The part of the harness that starts databases. It is an input of the suites that name it.
+DATABASES = "tests/harness/redis* tests/harness/kvrocks* tests/harness/resp tests/harness/managed_cluster.rs"
 
-TARGETS = Stage("targets", "tests/setup.sh build", "install", inputs=("rust-toolchain.toml",))
+TARGETS = Stage("targets", "tests/setup.sh build", "install", inputs=("rust-toolchain.toml", "tests/setup.sh"))
 SERVERS = Stage(
     "servers",
     "tests/setup.sh test; tests/valkey/install.sh",
@@ -28,14 +31,18 @@ SERVERS = Stage(
 )
 TOOLS = Stage("tools", "tests/setup.sh all", "install", (SERVERS,), ("tests/debian-tools.txt",))
 VENDOR_SDKS = Stage(
-    "vendor-sdks", "tests/python.sh tests/oracle; tests/python.sh tests/vendors/moto --no-deps", "install", (SERVERS,)
+    "vendor-sdks",
+    "tests/python.sh tests/oracle; tests/python.sh tests/vendors/moto --no-deps",
+    "install",
+    (SERVERS,),
+    INSTALLERS,
 )
 PYTEST = Stage(
     "pytest",
     "tests/python.sh tests/python",
     "install",
     (TOOLS,),
-    ("tests/python", "tests/pytest.ini", "tests/suite.sh"),
+    ("tests/python", "tests/pytest.ini", "tests/suite.sh", *INSTALLERS),
 )
 
 PLUGINS = Stage("components", "make guests", "build", (TARGETS,))
@@ -55,7 +62,7 @@ READY = Stage(
     "build",
     (BUILD, SERVERS),
 )
-GO_PLUGINS = Stage("go-plugins", "tests/go-plugins.sh", "build", (READY,))
+GO_PLUGINS = Stage("go-plugins", "tests/go-plugins.sh", "build", (READY,), ("tests/go-plugins.sh",))
 
 FORMAT = Stage("format", "cargo fmt --all --check", "lint")
 LICENCES = Stage(
@@ -95,7 +102,8 @@ def stories(
     tests = f"((binary(=blackbox) & test(/^({'|'.join(names)})::/)) - test(/::on_virtual_time$/)) | {also}"
     ELSEWHERE.append(f"({tests})")
     files = " ".join(f"tests/blackbox/{it}[./]*" for it in names)
-    return rust(name, tests, (TOOLS, *needs), f"tests/harness {files} {inputs}", options)
+    harness = " !".join(["tests/harness", *DATABASES.split()])
+    return rust(name, tests, (TOOLS, *needs), f"{harness} {files} {inputs}", options)
 
 
 OTHERS = [
@@ -113,8 +121,8 @@ OTHERS = [
         """cluster_tls engine_suite incidents kvrocks maintenance placement redis_by_hand redis_clusters redis_engine
            redis_harness redis_identity redis_import redis_links redis_transfer replica_sets shards_forks shards_kvrocks
            shards_operations""",
-        """host/clusters host/api/sentinel host/cli/maintenance tests/cluster_faults tests/blackbox/scene.rs
-           tests/blackbox/stage.rs""",
+        f"""host/clusters host/api/sentinel host/cli/maintenance tests/cluster_faults tests/blackbox/scene.rs
+            tests/blackbox/stage.rs {DATABASES}""",
         also="binary(=cluster_faults)",
     ),
     stories(
@@ -126,7 +134,7 @@ OTHERS = [
     stories(
         "sites",
         "demo sites",
-        "host/sites host/cli/demo host/cli/sites host/clusters/shards host/dns/steering host/dns/lines",
+        f"host/sites host/cli/demo host/cli/sites host/clusters/shards host/dns/steering host/dns/lines {DATABASES}",
     ),
     stories(
         "commands",
@@ -177,7 +185,7 @@ OTHERS = [
     ),
     python("package", "host/portolan/package host/portolan/src host/portolan/Cargo.toml"),
     # After the build, because both take cargo's lock.
-    Stage("wit", f"{WHEN_IDLE} tests/wit/check.sh", "lint", (READY,), ("wit", "tests/wit")),
+    Stage("wit", f"{WHEN_IDLE} tests/wit/check.sh", "lint", (READY,), ("wit", "tests/wit", *INSTALLERS)),
     python("gate", ".ci .cargo Cargo.toml */Cargo.toml"),
 ]
 

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 import suites
 from mirror import sources
-from passes import Passes, matches
+from passes import Passes, is_input, matches
 from stages import Stage, run, with_needs
 
 TOOLS = Stage("tools", ":", "install", inputs=("tools.txt", "Cargo.lock"))
@@ -71,6 +71,17 @@ def test_only_other_peoples_crates_count_in_the_lock_file(gate, tmp_path):
     assert gate() == ["dns", "kv", "ui"]
 
 
+def test_another_seed_reruns_every_suite(gate, monkeypatch):
+    monkeypatch.setenv("PROPTEST_RNG_SEED", "another")
+    assert gate() == ["dns", "kv", "ui"]
+
+
+def test_the_last_pattern_that_matches_decides_about_an_input():
+    stage = Stage("dns", ":", "tests", inputs=("harness", "!harness/redis*", "harness/redis/tls.rs"))
+    names = ["harness/daemon.rs", "harness/redis.rs", "harness/redis/tls.rs", "other.rs"]
+    assert [name for name in names if is_input(name, stage)] == ["harness/daemon.rs", "harness/redis/tls.rs"]
+
+
 def test_a_changed_command_reruns_its_suite(gate):
     assert gate([*SUITES[:2], Stage("ui", "true", "tests", (TOOLS,), ("ui",))]) == ["dns", "ui"]
 
@@ -91,10 +102,10 @@ def test_every_declared_input_exists(pytestconfig):
     names = sources(pytestconfig.rootpath.parent)
     for stage in with_needs(suites.OTHERS):
         for pattern in stage.inputs:
-            assert any(matches(name, pattern) for name in names), f"{stage.name} names {pattern}"
+            assert any(matches(name, pattern.removeprefix("!")) for name in names), f"{stage.name} names {pattern}"
 
 
 def test_every_file_of_the_product_is_an_input_of_some_suite(pytestconfig):
-    patterns = {pattern for suite in suites.OTHERS if suite.name != "gate" for pattern in suite.inputs}
+    others = [suite for suite in suites.OTHERS if suite.name != "gate"]
     product = [name for name in sources(pytestconfig.rootpath.parent) if name.startswith(("host/", "plugins/", "wit/"))]
-    assert [name for name in product if not any(matches(name, it) for it in patterns)] == ["host/clippy.toml"]
+    assert [name for name in product if not any(is_input(name, it) for it in others)] == ["host/clippy.toml"]

@@ -285,12 +285,16 @@ impl Daemon {
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "member {} runs already", self.id);
         let mut command = clean(Command::new(self.executable()));
-        let cache = match self.arguments.iter().any(|it| it == "--plugins") {
-            true => compiled_plugins(),
-            false => plugin_cache(),
-        };
-        if !virtual_time::is_on() {
-            command.env(CACHE_VARIABLE, cache);
+        if virtual_time::is_on() {
+            let is_plain = self.program.is_none() && self.open_files.is_none() && self.at.is_none();
+            assert!(
+                is_plain,
+                "another program, a limit or a network needs a real process"
+            );
+        } else if self.arguments.iter().any(|it| it == "--plugins") {
+            command.env(CACHE_VARIABLE, compiled_plugins());
+        } else {
+            command.env(CACHE_VARIABLE, plugin_cache());
         }
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         if self.sentinel_port.is_some() {
@@ -376,9 +380,16 @@ impl Daemon {
     /// Waits for the running process to end by itself; returns its exit status and the log of all its
     /// starts.
     pub async fn fails(&mut self) -> (ExitStatus, String) {
+        (self.exit().await, self.log())
+    }
+
+    async fn exit(&mut self) -> ExitStatus {
         let mut process = self.process.take().expect("it runs");
-        let status = process.exit(STOPS_WITHIN).await;
-        (status, self.log())
+        let what = format!("member {} exits", self.id);
+        eventually_within(STOPS_WITHIN, &what, async || {
+            process.ended().ok_or("it still runs")
+        })
+        .await
     }
 
     /// Runs `portolan config <subcommand>` on its configuration file.
@@ -442,9 +453,8 @@ impl Daemon {
 
     /// SIGTERM, and waits for the end.
     pub async fn stop(&mut self) -> ExitStatus {
-        let mut process = self.process.take().expect("it runs");
-        process.sigterm();
-        process.exit(STOPS_WITHIN).await
+        self.running_mut().sigterm();
+        self.exit().await
     }
 
     /// Suspends it (SIGSTOP): it stops answering, and does not notice that time passes.
@@ -557,7 +567,7 @@ pub fn binary() -> PathBuf {
 }
 
 /// The directory of compiled plugins that all daemons of all tests share.
-fn plugin_cache() -> PathBuf {
+pub fn plugin_cache() -> PathBuf {
     binary().with_file_name("compiled-plugins")
 }
 

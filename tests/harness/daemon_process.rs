@@ -1,11 +1,9 @@
 //! What a daemon runs in: a real process, or the test's own on virtual time.
 
 use std::process::ExitStatus;
-use std::time::Duration;
 
 use crate::process::Process;
 use crate::virtual_time::VirtualProcess;
-use crate::wait::eventually_within;
 
 /// Dropping it is `kill -9`.
 #[derive(Debug)]
@@ -20,14 +18,6 @@ impl DaemonProcess {
             Self::Real(process) => process.ended(),
             Self::Virtual(process) => process.ended(),
         }
-    }
-
-    /// Waits for it to end by itself.
-    pub(crate) async fn exit(&mut self, within: Duration) -> ExitStatus {
-        eventually_within(within, "the member exits", async || {
-            self.ended().ok_or("it still runs")
-        })
-        .await
     }
 
     pub(crate) fn sigterm(&self) {

@@ -58,7 +58,8 @@ pub use client::{Client, Reply};
 pub use cluster::{Cluster, Setup};
 pub use cocoa::CocoaStub;
 pub use daemon::{
-    Daemon, binary, built_component, built_plugins, compile_plugins, compiled_plugins, target,
+    Daemon, binary, built_component, built_plugins, compile_plugins, compiled_plugins,
+    plugin_cache, target,
 };
 pub use directory::{
     bytes_on_disk, checkpoint_file, files, files_containing, flip_bit, log_files, truncate,

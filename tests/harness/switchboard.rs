@@ -37,12 +37,19 @@ struct Wires(Arc<watch::Sender<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// By place: the process of the member there, and where it listens.
-    members: Vec<Option<(u32, String)>>,
+    /// By place.
+    members: Vec<Option<Member>>,
     /// The routes that are cut: from whom, to whom.
     cut: BTreeSet<(usize, usize)>,
     /// By place: what the member there sends through.
     uplinks: Vec<Shaper>,
+}
+
+#[derive(Debug, Clone)]
+struct Member {
+    /// On virtual time it has none of its own.
+    process: Option<u32>,
+    listens_at: String,
 }
 
 impl Switchboard {
@@ -80,11 +87,10 @@ impl Switchboard {
 
     /// Registers the member at `place`, each time that it has been started.
     pub fn connect(&self, place: usize, member: &Daemon) {
-        let process = match virtual_time::is_on() {
-            true => std::process::id(),
-            false => member.running().id(),
-        };
-        let member = Some((process, member.address()));
+        let member = Some(Member {
+            process: (!virtual_time::is_on()).then(|| member.running().id()),
+            listens_at: member.address(),
+        });
         self.wires
             .0
             .send_modify(|state| state.members[place] = member);
@@ -124,8 +130,9 @@ impl Wires {
         let mut callers = virtual_time::calls_to(listener.into_std().expect("a listener"));
         let mut calls = JoinSet::new();
         while let Some((address, caller)) = callers.recv().await {
-            let is_caller =
-                |member: &Option<(u32, String)>| member.as_ref().is_some_and(|it| it.1 == address);
+            let is_caller = |member: &Option<Member>| {
+                member.as_ref().is_some_and(|it| it.listens_at == address)
+            };
             let from = self.0.borrow().members.iter().position(is_caller);
             caller.set_nonblocking(true).expect("unblock a connection");
             let caller = TcpStream::from_std(caller).expect("register a connection");
@@ -138,10 +145,10 @@ impl Wires {
     /// One connection to the member at `to`, until either side ends it. `from` is the caller's place, if that is known.
     async fn pass(self, from: Option<usize>, to: usize, caller: TcpStream) {
         // Check first whether the member runs: a dead member has many callers, and they retry soon.
-        let Some((_, address)) = self.0.borrow().members[to].clone() else {
+        let Some(member) = self.0.borrow().members[to].clone() else {
             return;
         };
-        let Ok(member) = TcpStream::connect(address).await else {
+        let Ok(member) = TcpStream::connect(member.listens_at).await else {
             return;
         };
         let from = match from {
@@ -203,8 +210,9 @@ impl Wires {
         let found = async {
             loop {
                 let members = state.borrow_and_update().members.clone();
-                let holds = |member: &Option<(u32, String)>| {
-                    member.as_ref().is_some_and(|it| holds(it.0, &socket))
+                let holds = |member: &Option<Member>| {
+                    let process = member.as_ref().and_then(|it| it.process);
+                    process.is_some_and(|it| holds(it, &socket))
                 };
                 if let Some(place) = members.iter().position(holds) {
                     return Some(place);

@@ -8,10 +8,9 @@ reader=(--manifest-path tests/wit/Cargo.toml)
 cargo fmt --check "${reader[@]}"
 RUSTC_WORKSPACE_WRAPPER=$PWD/.cargo/clippy.sh \
   cargo build --quiet --locked "${reader[@]}" --target-dir "$tools"
-cp tests/wit/package.json "$tools"
-[ -x "$tools/node_modules/.bin/jco" ] || npm install --silent --no-audit --no-fund --prefix "$tools"
+tests/npm.sh wit
 python=$(tests/python.sh tests/wit)
-PATH=$tools/debug:$tools/node_modules/.bin:${python%/*}:$PATH
+PATH=$tools/debug:$PWD/target/wit-tools/node_modules/.bin:${python%/*}:$PATH
 
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT

@@ -137,10 +137,7 @@ impl<T: StreamItem> Follower<'_, T> {
     }
 
     fn print(&mut self, event: Value) -> Result<(), ClientError> {
-        let seen: T = portolan_types::from_json(&event).map_err(|error| {
-            let error = error.inner();
-            ClientError::Failed(format!("cannot read the event {event}: {error}"))
-        })?;
+        let seen: T = read(&event)?;
         if self.last.as_ref().is_some_and(|last| !seen.is_after(last)) {
             return Ok(());
         }
