@@ -101,9 +101,7 @@ async fn a_site_that_is_switched_off_in_its_window_raises_no_alarm() {
     })
     .await;
     let mut messages = Vec::from_iter(pager.asked().into_iter().map(|it| it.body));
-    // A new webhook gets what the leader has last collected, which may be from before the end of the plan.
-    let is_aside = |it: &str| it.contains(SLOW_MACHINE) || it.contains("site-moving");
-    messages.retain(|it| it.contains("site-evacuated") || !is_aside(it));
+    messages.retain(|it| it.contains("site-evacuated") || !it.contains(SLOW_MACHINE));
     assert!(
         matches!(&messages[..], [only] if only.contains("site-evacuated")),
         "{messages:?}"

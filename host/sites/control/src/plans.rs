@@ -50,14 +50,14 @@ impl Plans {
         Ok(all.into_iter().rev().map(|it| it.document).collect())
     }
 
-    /// The last few plans, as this member has them. It is cheap enough to be asked all the time.
-    pub async fn latest(&self) -> Result<Vec<Plan>, SitesError> {
+    /// The last few plans with the revisions of their last changes, as this member has them. It is cheap enough to be asked all the time.
+    pub async fn latest(&self) -> Result<Vec<(Plan, Revision)>, SitesError> {
         let state = self.store.member.state(Stale).await?;
         let mut all = Vec::from_iter(state.range(SPACE, PLANS, ""));
         all.sort_by_key(|(_, record)| record.modified);
         let latest = all.iter().rev().take(LATEST);
         latest
-            .map(|(key, record)| Ok(decode(key, &record.value)?))
+            .map(|(key, record)| Ok((decode(key, &record.value)?, record.modified)))
             .collect()
     }
 

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::debounce::{is_confirmed, is_of_sites};
 use crate::error::WebhooksError;
+use crate::site_alarms::SiteAlarm;
 use crate::webhooks::{SPACE, Webhooks, alarms_key};
 
 /// The alarms that were reported to a webhook. They are stored, so that the next leader goes on from here.
@@ -66,30 +67,51 @@ impl Notifier {
     pub(crate) async fn round(
         &self,
         confirmed: impl Future<Output = Result<Vec<Trouble>, SteeringError>>,
-        sites: impl Future<Output = Option<Vec<Trouble>>>,
+        sites: impl Future<Output = Option<Vec<SiteAlarm>>>,
         lasting: Option<Vec<Condition>>,
     ) -> Result<BoxFuture<'_, Result<(), WebhooksError>>, WebhooksError> {
-        let mut webhooks = self.webhooks.load_all(Consistency::Stale).await?;
+        let loaded = self
+            .webhooks
+            .load_with_revisions(Consistency::Stale)
+            .await?;
+        let (webhooks, added): (Vec<Webhook>, Vec<Revision>) = loaded.into_iter().unzip();
         self.webhooks.sender.keep_only(&webhooks);
         if webhooks.is_empty() {
             return Ok(Box::pin(async { Ok(()) }));
         }
         let (confirmed, sites) = (confirmed.await?, sites.await);
         let knows_sites = sites.is_some();
-        let confirmed = confirmed.into_iter().chain(sites.unwrap_or_default());
-        let confirmed = confirmed.map(|trouble| Condition {
-            kind: trouble.kind.name().to_owned(),
-            subject: trouble.subject,
-            summary: trouble.message,
-            since_ms: trouble.since_ms.unwrap_or_else(now_ms),
-        });
-        let confirmed: Vec<Condition> = confirmed.collect();
-        webhooks.retain(|it| self.busy.lock().insert(it.name().to_owned()));
-        let turns = Vec::from_iter(webhooks.into_iter().map(|it| Turn(self, it)));
+        let confirmed = confirmed.into_iter().map(|it| (it, Revision::LATEST));
+        let confirmed = confirmed
+            .chain(sites.unwrap_or_default())
+            .map(|(trouble, until)| {
+                let condition = Condition {
+                    kind: trouble.kind.name().to_owned(),
+                    subject: trouble.subject,
+                    summary: trouble.message,
+                    since_ms: trouble.since_ms.unwrap_or_else(now_ms),
+                };
+                (condition, until)
+            });
+        let confirmed: Vec<(Condition, Revision)> = confirmed.collect();
+        let free = webhooks
+            .into_iter()
+            .zip(added)
+            .filter(|(it, _)| self.busy.lock().insert(it.name().to_owned()));
+        let turns = Vec::from_iter(free.map(|(it, added)| (Turn(self, it), added)));
         Ok(Box::pin(async move {
             let mut running = Vec::new();
-            for turn in turns {
-                running.push(self.notify_one(turn, &confirmed, knows_sites, lasting.as_deref()));
+            for (turn, added) in turns {
+                let its_own = confirmed
+                    .iter()
+                    .filter(|(_, until)| added <= *until)
+                    .map(|(it, _)| it);
+                running.push(self.notify_one(
+                    turn,
+                    its_own.collect(),
+                    knows_sites,
+                    lasting.as_deref(),
+                ));
             }
             join_all(running).await.into_iter().collect()
         }))
@@ -98,7 +120,7 @@ impl Notifier {
     async fn notify_one(
         &self,
         turn: Turn<'_>,
-        confirmed: &[Condition],
+        confirmed: Vec<&Condition>,
         knows_sites: bool,
         lasting: Option<&[Condition]>,
     ) -> Result<(), WebhooksError> {
@@ -113,7 +135,7 @@ impl Notifier {
             lasting.is_none() && !is_confirmed(&it.kind) || !knows_sites && is_of_sites(&it.kind)
         });
         let open = confirmed
-            .iter()
+            .into_iter()
             .chain(lasting.unwrap_or_default())
             .chain(reported);
         let open: Vec<Condition> = open.filter(|it| webhook.wants(&it.kind)).cloned().collect();

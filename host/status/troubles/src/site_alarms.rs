@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use portolan_site_model::{Direction, Plan, PlanState, SitesStatus};
 use portolan_sites::Sites;
-use portolan_types::{Trouble, TroubleKind, now_ms};
+use portolan_types::{Revision, Trouble, TroubleKind, now_ms};
 use tokio::time::timeout;
 
 use crate::debounce::LASTS_MS;
@@ -15,8 +15,11 @@ const SHORTEST_PLAN_MS: u64 = 10_000;
 /// The alarms of other domains wait no longer for those of sites.
 const READ_WITHIN: Duration = Duration::from_secs(1);
 
+/// A trouble, and the last revision at which it held. A webhook that was added later does not hear of it.
+pub(crate) type SiteAlarm = (Trouble, Revision);
+
 /// The troubles and notices that webhooks should know of now; none if they cannot be read.
-pub(crate) async fn read(sites: &Sites) -> Option<Vec<Trouble>> {
+pub(crate) async fn read(sites: &Sites) -> Option<Vec<SiteAlarm>> {
     let reading = async {
         // In this order, a plan that ends in between is in one of the two.
         let status = sites.status().await.ok()?;
@@ -26,7 +29,7 @@ pub(crate) async fn read(sites: &Sites) -> Option<Vec<Trouble>> {
     timeout(READ_WITHIN, reading).await.ok()?
 }
 
-fn due(status: &SitesStatus, plans: &[Plan], now_ms: u64) -> Vec<Trouble> {
+fn due(status: &SitesStatus, plans: &[(Plan, Revision)], now_ms: u64) -> Vec<SiteAlarm> {
     let is_younger = |trouble: &Trouble, ms| {
         trouble
             .since_ms
@@ -34,20 +37,21 @@ fn due(status: &SitesStatus, plans: &[Plan], now_ms: u64) -> Vec<Trouble> {
     };
     let ended = plans
         .iter()
-        .filter(|it| it.state == PlanState::Done || it.undone_by.is_some());
+        .filter(|(it, _)| it.state == PlanState::Done || it.undone_by.is_some());
     let mut due = Vec::new();
-    for plan in ended {
+    for (plan, ended_at) in ended {
         let moving = moving(plan);
         if is_younger(&moving, SHORTEST_PLAN_MS) {
             if plan.direction() == Direction::Evacuate && status.evacuation.is_none() {
-                due.push(evacuated(&plan.scenario.site));
+                due.push((evacuated(&plan.scenario.site), *ended_at));
             }
-            due.push(moving);
+            due.push((moving, *ended_at));
         }
     }
     due.extend(
         troubles(status)
-            .filter(|it| it.kind != TroubleKind::SiteAtRisk || !is_younger(it, LASTS_MS)),
+            .filter(|it| it.kind != TroubleKind::SiteAtRisk || !is_younger(it, LASTS_MS))
+            .map(|it| (it, Revision::LATEST)),
     );
     due
 }
@@ -72,9 +76,15 @@ mod tests {
             at_risk,
             ..SitesStatus::default()
         };
-        let plans = [plan(PlanState::Done), plan(PlanState::Refused)];
-        let kinds =
-            |now_ms| Vec::from_iter(due(&status, &plans, now_ms).iter().map(|it| it.kind.name()));
+        let plans =
+            [plan(PlanState::Done), plan(PlanState::Refused)].map(|it| (it, Revision::ZERO));
+        let kinds = |now_ms| {
+            Vec::from_iter(
+                due(&status, &plans, now_ms)
+                    .iter()
+                    .map(|(it, _)| it.kind.name()),
+            )
+        };
         assert_eq!(kinds(3_000), ["site-evacuated", "site-moving"]);
         assert_eq!(kinds(1_000 + LASTS_MS), ["site-at-risk"]);
     }

@@ -147,9 +147,21 @@ impl Webhooks {
 
     /// All webhooks, with their secrets.
     pub async fn load_all(&self, consistency: Consistency) -> Result<Vec<Webhook>, WebhooksError> {
+        let all = self.load_with_revisions(consistency).await?;
+        Ok(all.into_iter().map(|(webhook, _)| webhook).collect())
+    }
+
+    /// The same, each with the revision at which it was added.
+    pub(crate) async fn load_with_revisions(
+        &self,
+        consistency: Consistency,
+    ) -> Result<Vec<(Webhook, Revision)>, WebhooksError> {
         let stored = self.documents.list(PREFIX, consistency).await?.into_iter();
         stored
-            .map(|(name, stored)| self.open(&name, &stored?.document))
+            .map(|(name, stored)| {
+                let stored = stored?;
+                Ok((self.open(&name, &stored.document)?, stored.created))
+            })
             .collect()
     }
 
