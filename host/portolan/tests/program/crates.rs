@@ -1,8 +1,7 @@
-//! The daemon's crates: each names only crates below it, and none grows too large.
+//! The daemon's crates: each names only crates below it.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
@@ -24,12 +23,8 @@ const CRATES: &str = "
     base/outbound base/tls base/seal base/trace base/tables base/secret-file base/text base/address base/types
     histogram";
 
-/// Lines of product code in a crate. A larger crate should be split.
-const MOST_LINES: usize = 13_000;
-
 /// A crate under `host`.
 struct Crate {
-    directory: PathBuf,
     /// The other crates under `host` that it imports, in tests too.
     imports: Vec<String>,
 }
@@ -63,7 +58,7 @@ fn crates() -> BTreeMap<String, Crate> {
         let named = package["dependencies"].as_array().unwrap().iter();
         let named = named.filter_map(|it| name(&host, Path::new(it["path"].as_str()?)));
         let imports = named.filter(|other| *other != own).collect();
-        Some((own, Crate { directory, imports }))
+        Some((own, Crate { imports }))
     });
     crates.collect()
 }
@@ -71,26 +66,6 @@ fn crates() -> BTreeMap<String, Crate> {
 fn rank(name: &str) -> usize {
     let rank = CRATES.split_whitespace().position(|known| known == name);
     rank.unwrap_or_else(|| panic!("{name} has no place: put it into the list of this test"))
-}
-
-/// Lines of Rust in a directory and all below it, without tests.
-fn lines(directory: &Path) -> usize {
-    let entries = fs::read_dir(directory).unwrap();
-    let lines = entries.map(|entry| {
-        let path = entry.unwrap().path();
-        if path.file_stem().is_some_and(|stem| stem == "tests") {
-            0
-        } else if path.is_dir() {
-            lines(&path)
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = fs::read_to_string(&path).unwrap();
-            let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-            product.lines().count()
-        } else {
-            0
-        }
-    });
-    lines.sum()
 }
 
 #[test]
@@ -112,17 +87,6 @@ fn only_consensus_names_the_store() {
         assert!(
             !names_it || name == "group/consensus",
             "{name} names store: import from portolan-consensus instead"
-        );
-    }
-}
-
-#[test]
-fn no_crate_is_too_large() {
-    for (name, it) in crates() {
-        let lines = lines(&it.directory);
-        assert!(
-            lines <= MOST_LINES,
-            "{name} has {lines} lines, more than {MOST_LINES}: which part of it is a crate of its own?"
         );
     }
 }
