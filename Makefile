@@ -120,7 +120,7 @@ simulate:
 
 ## Seeded faults, ten minutes for each part; the gate has short runs. In `PART=group`, members die, stand still,
 ## lose their disks, hear one another badly or not at all, and users hang up or fill the store.
-## In `PART=clusters`, nodes of Kvrocks and Valkey die, return with less
+## In `PART=clusters`, nodes of Kvrocks, Redis and Valkey die, return with less
 ## data or are cut off, while shards and replica sets fail over and slots move.
 ## `SECONDS=3600` goes on for an hour, `SEED=7` replays.
 faults: export PORTOLAN_FAULTS_SECONDS := $(or $(SECONDS),600)

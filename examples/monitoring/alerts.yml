@@ -298,6 +298,14 @@ groups:
           summary: "A shard that {{ $labels.job }} manages takes no writes."
           runbook: docs/runbook.md#portolanshardunwritable
 
+      - alert: PortolanFailoverBlocked
+        expr: max by (job, kind) (portolan_trouble{kind="failover-blocked"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A failover would not work in a cluster that {{ $labels.job }} manages."
+          runbook: docs/runbook.md#portolanfailoverblocked
+
       - alert: PortolanTopologyConflict
         expr: max by (job, kind) (portolan_trouble{kind="version-conflict"}) > 0
         for: 5m

@@ -1,6 +1,8 @@
-//! Portolan in the place of Sentinel: failover beside real Sentinels, a rolling restart, and many sets and clients.
+//! Portolan in the place of Sentinel: failover beside real Sentinels, a partition, a rolling restart, and many sets and
+//! clients.
 
 mod failover;
+mod partition;
 mod roll;
 mod scale;
 
@@ -19,7 +21,8 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
         below: Some(directory.to_owned()),
         ..Setup::default()
     };
-    let mut verdicts = failover::measure(&setup, is_quick).await;
+    let mut verdicts = Vec::from_iter(partition::measure(&setup, is_quick).await);
+    verdicts.extend(failover::measure(&setup, is_quick).await);
     verdicts.extend(roll::measure(&setup).await);
     verdicts.extend(scale::measure(setup, is_quick).await);
     verdicts

@@ -3,6 +3,7 @@
 //!
 //! Each story is judged by what a client reads back, and then by what the operator is told.
 
+mod append_only;
 mod candidates;
 mod died_together;
 mod handover;
@@ -13,7 +14,10 @@ mod less_data;
 mod migration_source;
 mod migration_target;
 mod new_addresses;
+mod open_slot;
 mod refused_writes;
 mod resync;
 mod still_heard;
+mod stuck;
+mod two_masters;
 mod warnings;

@@ -1,10 +1,13 @@
 //! Errors between the engine and a server: a refusal reaches the caller in the server's own words, and a
 //! connection that broke while it was idle causes no error.
 
+use std::time::Duration;
+
 use portolan_engine::{Engine, NodeAccess, NodeError, Redis};
 use portolan_tests::{Flavour, RedisOptions, RedisServer, RespClient, eventually};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
 
 fn access(addr: &str) -> NodeAccess {
     NodeAccess {
@@ -73,6 +76,38 @@ async fn redis_engine_a_server_that_runs_a_script_says_so() {
         Redis::new("test").probe(&node).await
     })
     .await;
+}
+
+/// As after a partition, in which TCP has come to wait a minute before it sends again.
+#[tokio::test]
+async fn redis_engine_a_connection_that_stays_silent_is_replaced() {
+    let server = RedisServer::start(RedisOptions::default()).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (engine, node) = (
+        Redis::new("test"),
+        access(&listener.local_addr().unwrap().to_string()),
+    );
+    let forward = async || {
+        let (mut client, _) = listener.accept().await.unwrap();
+        let mut server = TcpStream::connect(server.addr()).await.unwrap();
+        let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
+    };
+    let mut first = Box::pin(forward());
+    tokio::select! {
+        () = &mut first => panic!("the connection was closed"),
+        probe = engine.probe(&node) => drop(probe.unwrap()),
+    }
+    // The first one stays open, and nothing forwards its bytes any more. Like the leader, this gives up on each probe.
+    let answered = eventually("the node answers", async || {
+        let probe = timeout(Duration::from_secs(1), engine.probe(&node)).await;
+        probe
+            .map_err(|late| late.to_string())?
+            .map_err(|error| error.to_string())
+    });
+    tokio::select! {
+        _ = answered => {}
+        () = async { loop { forward().await } } => {}
+    }
 }
 
 /// A server that sends these words to every client, and closes the connection.

@@ -4,6 +4,7 @@ mod admission;
 mod failures;
 mod operations;
 mod partition;
+mod rehearsal;
 mod takeover;
 
 use portolan_tests::{PATIENCE, RedisOptions, RedisServer, RespClient};

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use portolan_tests::{
     Cluster, ClusterClient, ClusterLoad, ManagedCluster, Network, Process, RedisOptions,
-    RedisServer, Reply, Setup, binary, eventually,
+    RedisServer, Reply, Setup, binary, eventually, master_named_by,
 };
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -187,9 +187,19 @@ impl Scene {
         .await;
     }
 
-    /// Waits until a node is a shard's master, in the store and in fact.
+    /// Waits until a node is a shard's master, in the store and in fact, and clients are told so.
     pub(crate) async fn is_master(&self, shard: usize, node: usize) {
         self.master_becomes(shard, &self.nodes[node]).await;
+        if !self.nodes[node].options().cluster {
+            let member = self.group.members[self.group.running()[0]].sentinel_address();
+            self.until("clients are told the master", async || {
+                let named = master_named_by(&member, "c").await?;
+                (named == self.nodes[node].addr())
+                    .then_some(())
+                    .ok_or(named)
+            })
+            .await;
+        }
     }
 
     /// The process of the only member.

@@ -45,6 +45,19 @@ impl Audit {
         })
         .await;
         testbed.writers.write_for(Duration::ZERO).await;
+        if let Some(values) = testbed.values.take() {
+            let has_them = |shard: &&Shard| {
+                shard
+                    .writers
+                    .iter()
+                    .any(|it| testbed.writers.all[*it].slot() + 4 == values.slot())
+            };
+            let owner = testbed.shards.iter().find(has_them).unwrap();
+            values
+                .check(&testbed.nodes[owner.master].addr(), exposure)
+                .await;
+            testbed.cluster.probed().await;
+        }
 
         let paused = testbed.writers.pause().await;
         let present = eventually("replicas have their masters' contents", async || {

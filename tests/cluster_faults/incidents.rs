@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_tests::{CLUSTER, Flavour, RedisServer, Rng, eventually};
+use portolan_tests::{CLUSTER, Flavour, RedisServer, Resp, Rng, eventually};
 use portolan_types::now_ms;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
@@ -13,6 +13,7 @@ use crate::damage::{Snapshot, cut_log, empty};
 use crate::oracle::{Exposure, LAST_INSTANT_MS, Remains};
 use crate::plan::{Fault, Incident, SHARDS, pick};
 use crate::testbed::{MEMBER_HOSTS, Shard, Testbed, host_of};
+use crate::values::Values;
 use crate::writers::{WriteId, redirection};
 
 /// Writes go on for so long where some of them must be older than a master's last instant.
@@ -41,6 +42,15 @@ pub(crate) async fn cause(testbed: &mut Testbed, incident: Incident) -> Option<E
         Fault::CutReplicasAndKill => Some(scene.cut_replicas_and_kill().await),
         Fault::Isolate => Some(scene.isolate().await),
         Fault::MigrateAndRestart => Some(scene.migrate_and_restart().await),
+        Fault::BlockReplicaAndKill => Some(scene.block_replica_and_kill().await),
+        Fault::MoveValuesAndKill => {
+            scene.move_values().await;
+            Some(scene.kill().await)
+        }
+        Fault::MoveValuesAndLoseMachine => {
+            scene.move_values().await;
+            Some(scene.lose_machine().await)
+        }
         Fault::RestartReplica => {
             scene.restart_replica().await;
             None
@@ -120,12 +130,7 @@ impl<'a> Scene<'a> {
     }
 
     async fn restart_with_less(&mut self, damage: impl FnOnce(&RedisServer)) -> Exposure {
-        // In a sharded cluster, it refuses writes after its start. The logs of Kvrocks can be compared.
-        let remains = match self.testbed.is_sharded() || self.testbed.flavour == Flavour::Kvrocks {
-            true => Remains::Nothing,
-            false => Remains::Hideable,
-        };
-        self.restart(remains, damage).await
+        self.restart(Remains::Nothing, damage).await
     }
 
     async fn restart_from_snapshot(&mut self) -> Exposure {
@@ -169,7 +174,7 @@ impl<'a> Scene<'a> {
 
     async fn hang(&mut self) -> Exposure {
         self.master().pause();
-        let exposure = self.witness(self.intact()).await;
+        let exposure = self.witness(self.alive()).await;
         self.outage().await;
         self.master().resume();
         exposure
@@ -198,23 +203,90 @@ impl<'a> Scene<'a> {
         exposure
     }
 
-    /// Clients still reach the master, except in a sharded cluster of Valkey: there it would drop what they wrote
-    /// as soon as it meets its successor, so nobody could count that.
+    /// Packets are dropped, so no connection ends. Clients still reach the master.
     async fn isolate(&mut self) -> Exposure {
         let host = host_of(self.shard.master);
         let nodes = (0..self.testbed.nodes.len()).map(host_of);
         let others = MEMBER_HOSTS.chain(nodes).filter(|it| *it != host);
-        let is_reached = !self.testbed.gossips();
-        match is_reached {
-            true => self.cut(others.clone()),
-            false => self.testbed.network.unplug(host),
-        }
-        let exposure = self.witness(self.intact()).await;
+        self.cut(others.clone());
+        let exposure = self.witness(self.alive()).await;
         self.outage().await;
-        match is_reached {
-            true => self.mend(others),
-            false => self.testbed.network.plug_in(host),
-        }
+        self.mend(others);
+        exposure
+    }
+
+    /// The replica that is blocked is told nothing, so it keeps its data until it is unblocked.
+    async fn block_replica_and_kill(&mut self) -> Exposure {
+        let replica = pick(&mut self.rng, &self.shard.replicas);
+        let mut operator = self.testbed.nodes[replica].client().await;
+        let settings = [
+            [
+                "ACL SETUSER default -slaveof",
+                "ACL SETUSER default +slaveof",
+            ],
+            [
+                "ACL SETUSER default -slaveof +slaveof|-",
+                "ACL SETUSER default +slaveof",
+            ],
+            ["CONFIG SET maxclients 1", "CONFIG SET maxclients 1000"],
+        ];
+        let [block, unblock] = pick(&mut self.rng, &settings);
+        self.testbed.note(&format!("  {block}"));
+        let before = self.recent_writes_on(&self.shard.replicas).await;
+        assert_eq!(
+            operator.call(&Vec::from_iter(block.split(' '))).await,
+            Resp::ok()
+        );
+        self.master().kill();
+        let exposure = self.struck(self.intact(), before);
+        self.testbed.writers.write_for(Duration::ZERO).await;
+        // An attempt to promote it disconnects its clients, and at `maxclients` there is none.
+        let unblock = Vec::from_iter(unblock.split(' '));
+        let reply = match operator.try_call(&unblock).await {
+            Ok(reply) => reply,
+            Err(_) => self.testbed.nodes[replica].call(&unblock).await,
+        };
+        assert_eq!(reply, Resp::ok());
+        self.master().restart().await;
+        exposure
+    }
+
+    /// Returns when the slot of the values is half moved.
+    async fn move_values(&mut self) {
+        let writer = pick(&mut self.rng, &self.shard.writers);
+        // The last of the neighbours that always move with a writer's slot.
+        let slot = self.testbed.writers.all[writer].slot() + 4;
+        let nodes = self.testbed.nodes.iter().map(RedisServer::addr).collect();
+        let (master, rng) = (self.master().addr(), Rng::new(self.incident.details));
+        self.testbed.values = Some(Values::start(slot, &master, nodes, rng).await);
+        self.testbed.cluster.probed().await;
+        let target = (self.index + pick(&mut self.rng, &[1, 2])) % SHARDS;
+        let slots = format!("{}-{slot}", slot - 8);
+        self.testbed
+            .cluster
+            .migrate(json!({"target": target, "slot": slots}))
+            .await;
+        let mut receiver = self.testbed.nodes[self.testbed.shards[target].master]
+            .client()
+            .await;
+        let enough = self.rng.below(3_000) as i64;
+        eventually("values have arrived", async || {
+            let count = receiver
+                .call(&["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()])
+                .await;
+            (count.number() > enough).then_some(()).ok_or("too few")
+        })
+        .await;
+    }
+
+    async fn lose_machine(&mut self) -> Exposure {
+        let host = host_of(self.shard.master);
+        self.testbed.network.unplug(host);
+        self.master().kill();
+        let exposure = self.struck(self.intact(), BTreeSet::new());
+        self.testbed.replaced(self.index).await;
+        self.testbed.network.plug_in(host);
+        self.master().restart().await;
         exposure
     }
 
@@ -285,10 +357,6 @@ impl<'a> Scene<'a> {
         }
         self.testbed.writers.hurry(&[]);
         self.testbed.replaced(self.index).await;
-        if self.testbed.gossips() {
-            // See `isolate`: no client may wait at the old master when it returns.
-            self.testbed.writers.write_for(Duration::ZERO).await;
-        }
     }
 
     /// Notes that the master is struck now. `copied` are the writes that were seen elsewhere.
@@ -333,6 +401,14 @@ impl<'a> Scene<'a> {
         match self.testbed.flavour {
             Flavour::Kvrocks => Remains::Countable,
             Flavour::Redis7 | Flavour::Valkey9 => Remains::Nothing,
+        }
+    }
+
+    /// What remains of an old master that lives on.
+    fn alive(&self) -> Remains {
+        match self.testbed.gossips() {
+            true => Remains::Fleeting,
+            false => Remains::Countable,
         }
     }
 

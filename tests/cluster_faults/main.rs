@@ -6,7 +6,7 @@
 //! ([`audit`]). The [`oracle`] decides about those that are missing.
 //!
 //! Without `PORTOLAN_FAULTS_SECONDS`, one short schedule is played, which has each kind of fault at most once. With
-//! it, each test takes half of that time, and two run at once.
+//! it, each test takes a third of that time, and two run at once.
 
 #![allow(
     clippy::expect_used,
@@ -22,6 +22,7 @@ mod oracle;
 mod plan;
 mod tally;
 mod testbed;
+mod values;
 mod writers;
 
 use std::env;
@@ -63,23 +64,42 @@ async fn a_replica_set_of_valkey_keeps_what_it_acknowledged_or_an_event_counts_i
     run(Flavour::Valkey9, ClusterMode::ReplicaSet).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn redis_keeps_what_it_acknowledged_or_an_event_counts_it() {
+    run(Flavour::Redis7, ClusterMode::Sharded).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_replica_set_of_redis_keeps_what_it_acknowledged_or_an_event_counts_it() {
+    run(Flavour::Redis7, ClusterMode::ReplicaSet).await;
+}
+
 async fn run(flavour: Flavour, mode: ClusterMode) {
     let seed = number_in("PORTOLAN_FAULTS_SEED");
     let mut tally = Tally::default();
     if let Some(seconds) = number_in("PORTOLAN_FAULTS_SECONDS") {
-        let end = Instant::now() + Duration::from_secs(seconds) / 2;
+        let end = Instant::now() + Duration::from_secs(seconds) / 3;
         let first = seed.unwrap_or(now_ms() / 1_000 % 1_000_000);
         for seed in first.. {
-            play(flavour, Schedule::long(seed, mode), Some(end), &mut tally).await;
+            play(
+                flavour,
+                Schedule::long(seed, flavour, mode),
+                Some(end),
+                &mut tally,
+            )
+            .await;
             if Instant::now() >= end {
                 break;
             }
         }
     } else {
-        let schedule = Schedule::short(seed.unwrap_or(SHORT_SEED), mode);
+        let schedule = Schedule::short(seed.unwrap_or(SHORT_SEED), flavour, mode);
         play(flavour, schedule, None, &mut tally).await;
         assert!(
-            tally.faults.keys().eq(Fault::of_short_schedule(mode)),
+            tally
+                .faults
+                .keys()
+                .eq(&Fault::of_short_schedule(flavour, mode)),
             "{tally}"
         );
         assert!(tally.leader_deaths > 0, "{tally}");

@@ -3,10 +3,10 @@
 //! A write may be missing only if the master that the incident hit acknowledged it during that incident, and
 //! no living replica had it. Such writes must be within the count of a `writes-lost` event of that shard and
 //! that incident. The one exception is the master's last instant: what it acknowledged after its last probe,
-//! sent to nobody and then lost itself, nobody can count. An event must still say that the master is gone, or back.
+//! sent to nobody and then lost itself, nobody can count. An event must still say that the master is gone.
 //!
-//! A master that takes writes as soon as it is back, and whose files do not name their history, is judged by the number
-//! of its keys. It may stay without as many writes of its last instant as it has taken before that judgement.
+//! An event must not report a loss that has not happened. It may leave the number open only for a master that has
+//! lived on in a cluster whose nodes demote it themselves.
 
 #[cfg(test)]
 mod tests;
@@ -23,6 +23,8 @@ pub(crate) const LAST_INSTANT_MS: u64 = 2_000;
 
 /// What a count may contain besides writes: Kvrocks' entry at each start, Valkey's pings to its replicas.
 const SERVERS_OWN: usize = 2;
+/// The count of an event that leaves the number open.
+const UNKNOWN: usize = usize::MAX;
 
 /// An event of the cluster.
 #[derive(Debug, Clone, Deserialize)]
@@ -55,8 +57,8 @@ pub(crate) enum Remains {
     Countable,
     /// It has lost them, or drops them before anybody can ask. A replica takes over.
     Nothing,
-    /// As [`Remains::Nothing`], unless the writes that it takes after its return hide the loss.
-    Hideable,
+    /// It lives on, and drops them as soon as it hears of its successor. That may be before anybody can ask.
+    Fleeting,
     /// It has lost them, and the replicas have lost theirs. It may stay the master.
     NoReplica,
 }
@@ -98,12 +100,6 @@ pub(crate) fn judge(found: Findings, exposure: Option<&Exposure>) -> Result<Verd
         none_of(found.missing, "the incident put none at risk", |_| true)?;
         return Ok(Verdict::default());
     };
-    if exposure.hides(found) {
-        return Ok(Verdict {
-            counted: 0,
-            last_instant: found.missing.len(),
-        });
-    }
     exposure.covers_only(found)?;
 
     let largest = |is_lower_bound| {
@@ -117,15 +113,11 @@ pub(crate) fn judge(found: Findings, exposure: Option<&Exposure>) -> Result<Verd
         // Both count the same writes.
         Remains::Countable => at_least.max(up_to),
         // One counts those before its end, the other those after its return.
-        Remains::Nothing | Remains::Hideable | Remains::NoReplica => at_least + up_to,
+        Remains::Nothing | Remains::Fleeting | Remains::NoReplica => at_least.saturating_add(up_to),
     };
     let is_announced = match exposure.remains {
-        Remains::Countable => false,
-        // One that has lost nothing but its last instant returns with all that anybody has seen, and stays.
-        Remains::Nothing | Remains::Hideable => found
-            .events
-            .iter()
-            .any(|it| exposure.is_failover(it) || exposure.is_return(it)),
+        Remains::Countable | Remains::Fleeting => false,
+        Remains::Nothing => found.events.iter().any(|it| exposure.is_failover(it)),
         Remains::NoReplica => !counts.is_empty(),
     };
     let must_be_counted = |ack: &Ack| !(is_announced && exposure.is_in_last_instant(ack));
@@ -177,18 +169,6 @@ impl Exposure {
         self.taken_until(count.at_ms, found)
     }
 
-    /// Whether the master has stayed, and had taken a new write for each missing one when it was judged.
-    fn hides(&self, found: Findings) -> bool {
-        // One that has kept its topology leaves no event.
-        let back = found.events.iter().find(|it| self.is_return(it));
-        let judged_ms = back.map_or(self.struck_ms + LAST_INSTANT_MS, |it| it.at_ms);
-        let is_last = |ack: &Ack| ack.node == self.master && self.is_in_last_instant(ack);
-        self.remains == Remains::Hideable
-            && !found.events.iter().any(|it| self.is_failover(it))
-            && found.missing.iter().all(is_last)
-            && found.missing.len() <= self.taken_until(judged_ms, found) + found.unanswered
-    }
-
     /// How many writes the master has acknowledged between its return and this time.
     fn taken_until(&self, at_ms: u64, found: Findings) -> usize {
         let between = self.struck_ms + 1..=at_ms;
@@ -198,10 +178,6 @@ impl Exposure {
 
     fn is_in_last_instant(&self, ack: &Ack) -> bool {
         (self.struck_ms - LAST_INSTANT_MS..=self.struck_ms).contains(&ack.at_ms)
-    }
-
-    fn is_return(&self, event: &Event) -> bool {
-        event.kind == "topology-pushed" && event.text.contains(&self.master)
     }
 
     fn is_failover(&self, event: &Event) -> bool {
@@ -222,6 +198,18 @@ fn no_false_alarm(
         if exposure.is_none_or(|exposure| exposure.shard != shard) {
             return Err(format!(
                 "an event reports a loss of shard {shard}, where the incident put no write at risk"
+            ));
+        }
+        if writes == UNKNOWN && exposure.is_some_and(|it| it.remains != Remains::Fleeting) {
+            return Err("an event leaves a loss open that could be counted".to_owned());
+        }
+        if writes != UNKNOWN
+            && writes > SERVERS_OWN
+            && found.missing.is_empty()
+            && found.unanswered == 0
+        {
+            return Err(format!(
+                "an event reports {writes} lost writes, and none can be"
             ));
         }
         if count.is_lower_bound && writes > most {
@@ -259,6 +247,15 @@ fn count(event: &Event) -> Option<Count> {
         .text
         .strip_prefix("shard ")?
         .split_once(" has lost ")?;
+    let (shard, at_ms) = (shard.parse().ok()?, event.at_ms);
+    if rest.starts_with("an unknown number") {
+        return Some(Count {
+            shard,
+            is_lower_bound: false,
+            writes: UNKNOWN,
+            at_ms,
+        });
+    }
     let (is_lower_bound, rest) = match rest.strip_prefix("at least ") {
         Some(rest) => (true, rest),
         None => (false, rest.strip_prefix("up to ")?),
@@ -272,10 +269,10 @@ fn count(event: &Event) -> Option<Count> {
         _ => return None,
     };
     Some(Count {
-        shard: shard.parse().ok()?,
+        shard,
         is_lower_bound,
         writes,
-        at_ms: event.at_ms,
+        at_ms,
     })
 }
 

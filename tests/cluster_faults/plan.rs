@@ -3,7 +3,7 @@
 use std::fmt;
 
 use portolan_engine::ClusterMode;
-use portolan_tests::Rng;
+use portolan_tests::{Flavour, Rng};
 
 /// The shards of a sharded cluster.
 pub(crate) const SHARDS: usize = 3;
@@ -39,10 +39,16 @@ pub(crate) enum Fault {
     Migrate,
     /// The same, and its master is killed and started meanwhile.
     MigrateAndRestart,
+    /// Its master is killed while a slot with values of all types is half moved, and a client adds to them.
+    MoveValuesAndKill,
+    /// The same, and the master's machine goes silent with it.
+    MoveValuesAndLoseMachine,
+    /// A setting of one replica is changed so that it cannot take over, and its master is killed.
+    BlockReplicaAndKill,
 }
 
 impl Fault {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 17] = [
         Self::Kill,
         Self::Restart,
         Self::RestartEmpty,
@@ -57,32 +63,59 @@ impl Fault {
         Self::Failover,
         Self::Migrate,
         Self::MigrateAndRestart,
+        Self::MoveValuesAndKill,
+        Self::MoveValuesAndLoseMachine,
+        Self::BlockReplicaAndKill,
     ];
 
     /// Those in which the leader may die. A master that returns with less is not among them: only a leader
     /// can keep its replicas from copying it.
     const WITH_LEADER: [Self; 3] = [Self::Kill, Self::Failover, Self::Migrate];
 
-    /// Those of a short schedule. A replica set gets the ones that change roles, where it differs from a shard.
-    pub(crate) fn of_short_schedule(mode: ClusterMode) -> &'static [Self] {
-        match mode {
-            ClusterMode::Sharded => &Self::ALL,
-            ClusterMode::ReplicaSet => &[
+    /// Those of a short schedule. A replica set gets the ones that change roles, where it differs from a shard, and Redis
+    /// those in which it differs from Valkey.
+    pub(crate) fn of_short_schedule(flavour: Flavour, mode: ClusterMode) -> Vec<Self> {
+        let faults: &[Self] = match (flavour, mode) {
+            (Flavour::Redis7, ClusterMode::Sharded) => &[
+                Self::Kill,
+                Self::CutReplicasAndKill,
+                Self::Failover,
+                Self::Migrate,
+                Self::MoveValuesAndKill,
+                Self::MoveValuesAndLoseMachine,
+            ],
+            (_, ClusterMode::Sharded) => &Self::ALL,
+            (_, ClusterMode::ReplicaSet) => &[
                 Self::Kill,
                 Self::RestartFromSnapshot,
+                Self::RestartWithCutLog,
                 Self::RestartReplica,
                 Self::CutReplicasAndKill,
                 Self::Failover,
+                Self::BlockReplicaAndKill,
             ],
-        }
+        };
+        Self::possible(faults, flavour, mode)
     }
 
     pub(crate) fn migrates(self) -> bool {
-        matches!(self, Self::Migrate | Self::MigrateAndRestart)
+        self.moves_values() || matches!(self, Self::Migrate | Self::MigrateAndRestart)
     }
 
-    fn possible(faults: &[Self], mode: ClusterMode) -> Vec<Self> {
-        let is_possible = |fault: &Self| mode.is_sharded() || !fault.migrates();
+    fn moves_values(self) -> bool {
+        matches!(
+            self,
+            Self::MoveValuesAndKill | Self::MoveValuesAndLoseMachine
+        )
+    }
+
+    fn possible(faults: &[Self], flavour: Flavour, mode: ClusterMode) -> Vec<Self> {
+        let is_possible = |fault: &Self| match fault {
+            Self::BlockReplicaAndKill => !mode.is_sharded() && flavour != Flavour::Kvrocks,
+            // The others move a slot as a whole.
+            fault if fault.moves_values() => mode.is_sharded() && flavour == Flavour::Redis7,
+            fault => mode.is_sharded() || !fault.migrates(),
+        };
         faults.iter().copied().filter(is_possible).collect()
     }
 }
@@ -111,19 +144,22 @@ pub(crate) struct Schedule {
 
 impl Schedule {
     /// Each fault once, none of them long. The leader dies in one.
-    pub(crate) fn short(seed: u64, mode: ClusterMode) -> Self {
+    pub(crate) fn short(seed: u64, flavour: Flavour, mode: ClusterMode) -> Self {
         let mut rng = Rng::new(seed);
-        let fatal = pick(&mut rng, &Fault::possible(&Fault::WITH_LEADER, mode));
-        let faults = Fault::of_short_schedule(mode).iter();
-        let faults = faults.map(|&fault| (fault, fault == fatal));
+        let fatal = pick(
+            &mut rng,
+            &Fault::possible(&Fault::WITH_LEADER, flavour, mode),
+        );
+        let faults = Fault::of_short_schedule(flavour, mode).into_iter();
+        let faults = faults.map(|fault| (fault, fault == fatal));
         Self::shuffled(seed, mode, false, faults.collect(), rng)
     }
 
     /// Each fault twice, and once more with the leader's death where that is possible.
-    pub(crate) fn long(seed: u64, mode: ClusterMode) -> Self {
-        let plain = Fault::possible(&Fault::ALL, mode).repeat(2);
+    pub(crate) fn long(seed: u64, flavour: Flavour, mode: ClusterMode) -> Self {
+        let plain = Fault::possible(&Fault::ALL, flavour, mode).repeat(2);
         let plain = plain.into_iter().map(|fault| (fault, false));
-        let fatal = Fault::possible(&Fault::WITH_LEADER, mode);
+        let fatal = Fault::possible(&Fault::WITH_LEADER, flavour, mode);
         let fatal = fatal.into_iter().map(|fault| (fault, true));
         Self::shuffled(
             seed,

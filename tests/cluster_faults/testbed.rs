@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use crate::oracle::Event;
 use crate::plan::Schedule;
+use crate::values::Values;
 use crate::writers::{Seeds, Writers};
 
 pub(crate) const MEMBER_HOSTS: Range<u8> = 0..3;
@@ -38,6 +39,8 @@ pub(crate) struct Shard {
 pub(crate) struct Testbed {
     pub(crate) flavour: Flavour,
     pub(crate) writers: Writers,
+    /// Until the next audit.
+    pub(crate) values: Option<Values>,
     pub(crate) cluster: ManagedCluster,
     pub(crate) nodes: Vec<RedisServer>,
     pub(crate) network: Arc<Network>,
@@ -80,6 +83,7 @@ impl Testbed {
         Self {
             flavour,
             writers: Writers::start(&seeds, schedule.seed),
+            values: None,
             cluster,
             nodes,
             network,

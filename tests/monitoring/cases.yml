@@ -166,6 +166,10 @@
   series:
     portolan_trouble{kind="shard-unwritable"}: {quiet: "0x60", firing: "1x60"}
 
+- alert: PortolanFailoverBlocked
+  series:
+    portolan_trouble{kind="failover-blocked"}: {quiet: "0x60", firing: "1x60"}
+
 - alert: PortolanTopologyConflict
   series:
     portolan_trouble{kind="version-conflict"}: {quiet: "0x60", firing: "1x60"}

@@ -55,7 +55,7 @@ class Redis(Process):
         self.address = f"127.0.0.1:{self.port}"
         self.host_and_port = ["127.0.0.1", str(self.port)]
         self.in_events = f"127.0.0.1 {self.port}"
-        command = ["redis-server", *arguments, "--bind", "127.0.0.1", "--port", self.port]
+        command = ["redis-server", *arguments, "--bind", "127.0.0.1", "--port", self.port, "--dir", folder]
         super().__init__([*command, "--repl-diskless-sync-delay", 0], folder / "log")
 
     def __call__(self, command):
@@ -66,9 +66,10 @@ class Redis(Process):
 class Group(ExitStack):
     """Three voters whose Sentinel ports require TLS and a token. It ends all that was started through it."""
 
-    def __init__(self, new_folder):
+    def __init__(self, new_folder, **variables):
         super().__init__()
         self.new_folder = new_folder
+        self.variables = variables
         self.members = []
         self.namespaces = set()
 
@@ -81,7 +82,8 @@ class Group(ExitStack):
         self.token = self.new_token("all")
 
     def add_member(self, *arguments):
-        self.members.append(self.enter_context(Member(self.new_folder("member"), "0.0.0.0", *arguments)))
+        member = Member(self.new_folder("member"), "0.0.0.0", *arguments, **self.variables)
+        self.members.append(self.enter_context(member))
 
     def call(self, method, path, body=None):
         return self.members[0].call(method, f"/api/v1/{path}", body)

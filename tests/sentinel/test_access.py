@@ -1,8 +1,8 @@
 """TLS, tokens and roles on a port beyond loopback."""
 
 from harness import eventually
-from servers import ReplicaSet
-from wire import NO_ADDRESS, PONG, Connection, as_dict
+from servers import Member, ReplicaSet
+from wire import NO_ADDRESS, OK, PONG, Connection, as_dict
 
 
 def test_a_client_needs_tls_and_a_token_although_the_api_is_open(group):
@@ -41,3 +41,24 @@ def test_a_token_sees_its_namespace_until_it_is_revoked(group):
             assert client.until_closed() == []
             events.until_closed()
     eventually("the metric", lambda: group.members[0].metric('disconnects_total{reason="revoked"}') == 2)
+
+
+def test_given_networks_speak_in_clear_with_a_password_that_is_no_token(tmp_path):
+    (tmp_path / "password").write_text("\ufeffshared\r\n")
+    variables = {
+        "PORTOLAN_SENTINEL_CLEAR_TEXT_NETWORKS": '["127.0.0.1/32"]',
+        "PORTOLAN_SENTINEL_PASSWORD_FILE": str(tmp_path / "password"),
+    }
+    with Member(tmp_path / "member", "0.0.0.0", **variables) as member:
+        token = member.call("POST", "/api/v1/access/tokens", {"name": "all", "role": "admin"})["token"]
+        with Connection(member.port) as client:
+            assert client("SENTINEL MASTERS").text.startswith("NOAUTH")
+            assert client(f"AUTH {token}").text.startswith("WRONGPASS")
+            assert client("AUTH shared") == OK
+            assert client("SENTINEL MASTERS") == []
+        with Connection(member.port, source="127.0.0.2") as outsider:
+            assert "speaks TLS" in outsider("AUTH shared").text
+        with Connection(member.port, member.ca, source="127.0.0.2") as outsider:
+            assert outsider("AUTH shared").text.startswith("WRONGPASS")
+            assert outsider(f"AUTH {token}") == OK
+        assert "shared" not in member.log.read_text()

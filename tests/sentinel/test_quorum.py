@@ -1,8 +1,9 @@
-"""A member that may have missed a failover names no master."""
+"""A member that may have missed a failover names no master, unless the nodes show that there was none."""
 
+import pytest
 from harness import eventually
-from servers import ReplicaSet, paused
-from wire import NO_ADDRESS
+from servers import Group, ReplicaSet, paused
+from wire import NO_ADDRESS, OK
 
 
 def assert_names_no_master(client):
@@ -12,7 +13,30 @@ def assert_names_no_master(client):
         assert client(f"SENTINEL {subcommand} queue").text.startswith("NOQUORUM")
 
 
-def test_a_leader_that_is_cut_off_sends_its_clients_away(group):
+@pytest.fixture
+def strict_group(tmp_path_factory):
+    with Group(tmp_path_factory.mktemp, PORTOLAN_SENTINEL_REQUIRE_QUORUM="true") as group:
+        group.start()
+        yield group
+
+
+def test_a_member_alone_names_a_master_for_as_long_as_its_replicas_follow_it(group):
+    alone, *others = group.members
+    with ReplicaSet(group, "shop/queue", 2) as queue:
+        master, replica = queue.nodes
+        with alone.connect(group.token) as client, paused(*others):
+            eventually("the loss of the quorum", lambda: client("SENTINEL CKQUORUM queue").text.startswith("NOQUORUM"))
+            eventually("the master", lambda: client("SENTINEL GET-MASTER-ADDR-BY-NAME queue") == master.host_and_port)
+            assert len(client("SENTINEL MASTERS")) == 2
+            # As if the other two had promoted it.
+            assert replica("REPLICAOF NO ONE") == OK
+            eventually("its doubt", lambda: client("SENTINEL MASTERS") == [])
+            assert_names_no_master(client)
+        eventually("all members", lambda: all(map(queue.master, group.members)))
+
+
+def test_a_leader_that_requires_the_quorum_sends_its_clients_away(strict_group):
+    group = strict_group
     with ReplicaSet(group, "shop/queue", 1) as queue:
         roles = group.roles()
         [leader] = [member for member in group.members if roles[member.address] == "leader"]

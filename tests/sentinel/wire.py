@@ -35,8 +35,8 @@ def as_dict(reply):
 
 
 class Connection:
-    def __init__(self, port, ca=None):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=90)
+    def __init__(self, port, ca=None, source="127.0.0.1"):
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=90, source_address=(source, 0))
         if ca:
             self.socket = ssl.create_default_context(cafile=ca).wrap_socket(self.socket, server_hostname="127.0.0.1")
         self.input = self.socket.makefile("rb")

@@ -26,7 +26,7 @@ impl Clusters for ClusterNodes {
             })?,
         };
         let nodes = shards.iter().flat_map(|shard| match target.role {
-            NodeRole::Master => Vec::from_iter(shard.master()),
+            NodeRole::Master => Vec::from_iter(shard.announced_master()),
             NodeRole::Replica => shard.readers(),
         });
         nodes.map(address).collect()
@@ -41,7 +41,7 @@ impl Clusters for ClusterNodes {
                 shard: index,
                 addr: node.addr.to_string(),
                 site: node.placement.site.clone(),
-                is_master: shard.master().is_some_and(|it| it.id == node.id),
+                is_master: shard.announced_master().is_some_and(|it| it.id == node.id),
                 is_readable: Node {
                     is_drained: false,
                     ..node.clone()

@@ -6,7 +6,7 @@ use portolan_tests::{Flavour, RedisOptions, RedisServer, needs_kvrocks};
 
 use super::{idle_client, is_disconnected};
 use crate::scene::Scene;
-use crate::stage::put;
+use crate::stage::{config_set, put};
 
 async fn outlives_its_masters(options: RedisOptions) {
     let mut scene = Scene::replica_set(&options, 3).await;
@@ -76,4 +76,17 @@ async fn valkey_with_a_file_outlives_its_masters() {
 async fn kvrocks_without_a_file_outlives_its_masters() {
     needs_kvrocks!();
     outlives_its_masters(RedisOptions::standalone(Flavour::Kvrocks)).await;
+}
+
+#[tokio::test]
+async fn a_master_whose_directory_is_changed_stays_the_master() {
+    let options = RedisOptions::standalone(Flavour::Redis7).with("enable-protected-configs", "yes");
+    let mut scene = Scene::replica_set(&options.with("appendonly", "no"), 2).await;
+    let elsewhere = tempfile::TempDir::new().unwrap();
+    config_set(&scene.nodes[0], "dir", &elsewhere.path().to_string_lossy()).await;
+    scene.probed().await;
+    is_whole(&mut scene, 0).await;
+    scene.has_no_event("node-down").await;
+    scene.hand_over(0, 1).await;
+    is_whole(&mut scene, 1).await;
 }

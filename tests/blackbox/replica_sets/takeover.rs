@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_tests::{Flavour, RedisOptions, RedisSentinel};
+use portolan_tests::{Flavour, RedisOptions, RedisSentinel, RedisServer};
 use serde_json::json;
 
 use super::by_hand;
@@ -24,6 +24,16 @@ async fn sentinels_are_followed_and_warned_of_until_they_stop() {
         .answers(201, "POST", "/import", json!({"sentinel": {"addr": addr}}))
         .await;
     assert_eq!(scene.statuses().await.unwrap().len(), 3);
+    let settings = scene
+        .client()
+        .get(&format!("{CLUSTER}/settings"))
+        .await
+        .body;
+    assert!(
+        settings.contains(r#""failover_after":120"#),
+        "30 s are 120 probes: {settings}"
+    );
+    scene.set(json!({})).await;
     scene.warns("Sentinel", true).await;
     scene.write(20).await;
     scene.all_follow(0).await;
@@ -46,7 +56,40 @@ async fn sentinels_are_followed_and_warned_of_until_they_stop() {
     scene.nodes[theirs].kill();
     scene.successor_of(theirs).await;
     scene.write(20).await;
-    // A possible loss may be reported all the same: Sentinels go on publishing at their old master, which counts as a
-    // write there.
-    assert_eq!(scene.missing().await, 0, "{}", scene.story().await);
+    scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn a_master_that_is_imported_through_loopback_keeps_the_address_that_its_replicas_know() {
+    let options = RedisOptions {
+        host: [127, 0, 0, 2].into(),
+        ..RedisOptions::standalone(Flavour::Redis7)
+    };
+    let nodes = by_hand(&options.with("bind", "127.0.0.2 127.0.0.1"), 2).await;
+    let scene = Scene::unmanaged(as_sentinels(1), nodes).await;
+    let seed = format!("127.0.0.1:{}", scene.nodes[0].port());
+    scene
+        .answers(201, "POST", "/import", json!({"nodes": [seed]}))
+        .await;
+    assert_eq!(scene.statuses().await.unwrap().len(), 2);
+    scene.all_follow(0).await;
+}
+
+#[tokio::test]
+async fn a_replica_that_nobody_has_added_is_named() {
+    let options = RedisOptions::standalone(Flavour::Valkey9);
+    let scene = Scene::replica_set(&options, 2).await;
+    let newcomer = RedisServer::start(options).await;
+    newcomer.replicate(&scene.nodes[0]).await;
+    let advice = format!("portolan node add ns/c 0 {}", newcomer.addr());
+    scene.warns(&advice, true).await;
+    scene
+        .answers(
+            201,
+            "POST",
+            "/shards/0/nodes",
+            json!({"addr": newcomer.addr()}),
+        )
+        .await;
+    scene.warns(&advice, false).await;
 }

@@ -109,14 +109,13 @@ fn a_master_that_returns_with_its_writes_has_all_of_them_counted() {
 }
 
 #[test]
-fn only_the_last_instant_needs_no_count_and_it_needs_the_failover_or_the_return() {
+fn only_the_last_instant_needs_no_count_and_it_needs_the_failover() {
     let story = Story::new(Remains::Nothing);
     assert_eq!(story.loses(80..100, &[FAILOVER]), verdict(0, 20));
     story.fails(79..100, &[FAILOVER], "count only 0");
     story.fails(80..101, &[FAILOVER], "count only 0");
     story.fails(99..100, &[], "count only 0");
-    assert_eq!(story.loses(99..100, &[BACK]), verdict(0, 1));
-    story.fails(79..100, &[BACK], "count only 0");
+    story.fails(99..100, &[BACK], "count only 0");
     let elsewhere = FAILOVER.1.replace("shard 1", "shard 2");
     story.fails(99..100, &[("failover", &elsewhere)], "count only 0");
 
@@ -138,17 +137,21 @@ fn a_shard_that_goes_back_is_counted_but_for_what_new_writes_hide() {
 }
 
 #[test]
-fn a_master_that_stays_hides_no_more_than_it_took_before_it_was_judged() {
-    let mut story = Story::new(Remains::Hideable);
-    let exposure = story.exposure.as_mut().unwrap();
-    exposure.copied = (0..100).map(|number| (0, number)).collect();
-    assert_eq!(story.loses(95..100, &[BACK]), verdict(0, 5));
-    story.fails(94..100, &[BACK], "another copy");
-    story.fails(79..80, &[BACK], "another copy");
-    story.acks.truncate(110);
-    assert_eq!(story.loses(90..100, &[]), verdict(0, 10));
-    story.fails(89..100, &[], "another copy");
-    story.fails(99..100, &[BACK, FAILOVER], "another copy");
-    story.exposure.as_mut().unwrap().remains = Remains::Nothing;
-    story.fails(99..100, &[BACK], "another copy");
+fn a_reported_loss_must_have_happened() {
+    let story = Story::new(Remains::Countable);
+    story.fails(
+        0..0,
+        &[FAILOVER, lost("shard 1 has lost up to 3 writes")],
+        "and none can be",
+    );
+    let open = [
+        FAILOVER,
+        lost("shard 1 has lost an unknown number of writes, or none"),
+    ];
+    story.fails(50..100, &open, "could be counted");
+
+    let story = Story::new(Remains::Fleeting);
+    assert_eq!(story.loses(50..120, &open), verdict(70, 0));
+    story.fails(99..100, &[FAILOVER], "count only 0");
+    story.fails(49..120, &open, "another copy");
 }

@@ -71,6 +71,15 @@ async fn open(
         session.identify(None);
         return Ok(Box::new(stream));
     }
+    if server
+        .security
+        .clear_text
+        .as_ref()
+        .is_some_and(|it| it.covers(remote))
+    {
+        session.takes_tokens = false;
+        return Ok(Box::new(stream));
+    }
     server
         .refusals
         .refused(remote, "clear text, where the sentinel port speaks TLS");

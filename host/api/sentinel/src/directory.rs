@@ -1,8 +1,10 @@
 //! What the follower shares with all connections: the index, how long it is valid, and its events.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
+use portolan_engine::NodeId;
 use tokio::sync::broadcast;
 use tokio::time::Instant;
 
@@ -23,6 +25,10 @@ pub(crate) enum Broadcast {
 pub(crate) struct MasterDirectory {
     /// The index, and when it expires.
     current: RwLock<(Arc<NameIndex>, Instant)>,
+    /// The same for the replica sets that need no quorum.
+    undisputed: RwLock<(Arc<NameIndex>, Instant)>,
+    /// They change with every write, so they are not in the index.
+    offsets: RwLock<HashMap<NodeId, u64>>,
     broadcasts: broadcast::Sender<Broadcast>,
 }
 
@@ -30,18 +36,50 @@ impl MasterDirectory {
     pub(crate) fn new() -> Self {
         Self {
             current: RwLock::new((Arc::default(), Instant::now())),
+            undisputed: RwLock::new((Arc::default(), Instant::now())),
+            offsets: RwLock::default(),
             broadcasts: broadcast::Sender::new(BACKLOG),
         }
     }
 
-    /// None without recent contact to the quorum. Each command reads the clock, because after a pause of the process
-    /// it may run before any timer.
+    /// None without recent contact to the quorum or the nodes. Each command reads the clock, because after a pause of the
+    /// process it may run before any timer.
     pub(crate) fn index(&self) -> Option<Arc<NameIndex>> {
-        let (index, expires) = &*self.current.read();
-        (Instant::now() < *expires).then(|| Arc::clone(index))
+        [&self.current, &self.undisputed]
+            .into_iter()
+            .find_map(|it| {
+                let (index, expires) = &*it.read();
+                (Instant::now() < *expires).then(|| Arc::clone(index))
+            })
+    }
+
+    pub(crate) fn has_quorum(&self) -> bool {
+        Instant::now() < self.current.read().1
+    }
+
+    /// The index as the quorum has last confirmed it, however long ago.
+    pub(crate) fn last_index(&self) -> Arc<NameIndex> {
+        Arc::clone(&self.current.read().0)
+    }
+
+    pub(crate) fn set_undisputed(&self, index: Arc<NameIndex>, expires: Instant) {
+        *self.undisputed.write() = (index, expires);
+    }
+
+    /// 0 if it is not known.
+    pub(crate) fn offset(&self, node: &NodeId) -> u64 {
+        self.offsets.read().get(node).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn set_offsets(&self, offsets: HashMap<NodeId, u64>) {
+        *self.offsets.write() = offsets;
     }
 
     pub(crate) fn set(&self, index: Arc<NameIndex>, expires: Instant) {
+        if Instant::now() < expires {
+            // The quorum may have confirmed a failover since the nodes were asked.
+            self.undisputed.write().1 = Instant::now();
+        }
         *self.current.write() = (index, expires);
     }
 

@@ -1,12 +1,15 @@
 //! The fields of masters, replicas and sentinels, with the names and in the order of Sentinel 7.0.
 //!
-//! The store has no times of pings and no offsets. Clients parse these fields as numbers, so they are 0.
+//! Portolan keeps no times of pings. Clients parse these fields as numbers, so they are 0.
 
 use portolan_engine::NodeAddr;
 
 use crate::peers::{OtherSentinel, Sentinels};
 use crate::replica_set::{Instance, InstanceState, ReplicaSet};
 use crate::reply::Reply;
+
+/// The default of `replica-priority`.
+const DEFAULT_PRIORITY: u32 = 100;
 
 /// What all three kinds begin with.
 struct CommonFields<'a> {
@@ -43,10 +46,13 @@ pub(crate) fn master(reply: &mut Reply, name: &str, set: &ReplicaSet, sentinels:
         name,
         addr: &set.master.addr,
         run_id: set.master.id.as_str(),
-        flags: match (set.master.is_up(), set.is_handing_over) {
-            (true, false) => "master",
-            (true, true) => "master,failover_in_progress",
-            (false, _) => "s_down,o_down,master,disconnected",
+        flags: match (set.master.state, set.is_handing_over) {
+            (InstanceState::Up, false) => "master",
+            (InstanceState::Up, true) => "master,failover_in_progress",
+            (InstanceState::Unfit, _) => "s_down,o_down,master",
+            (InstanceState::Down | InstanceState::Stranger, _) => {
+                "s_down,o_down,master,disconnected"
+            }
         },
     };
     let more = [
@@ -63,7 +69,7 @@ pub(crate) fn master(reply: &mut Reply, name: &str, set: &ReplicaSet, sentinels:
     common.write(reply, set, &more);
 }
 
-pub(crate) fn replica(reply: &mut Reply, set: &ReplicaSet, replica: &Instance) {
+pub(crate) fn replica(reply: &mut Reply, set: &ReplicaSet, replica: &Instance, offset: u64) {
     let common = CommonFields {
         name: replica.addr.as_str(),
         addr: &replica.addr,
@@ -87,8 +93,11 @@ pub(crate) fn replica(reply: &mut Reply, set: &ReplicaSet, replica: &Instance) {
         ),
         ("master-host", master.map_or("?", NodeAddr::host)),
         ("master-port", &master.map_or(0, NodeAddr::port).to_string()),
-        ("slave-priority", &replica.priority.to_string()),
-        ("slave-repl-offset", "0"),
+        (
+            "slave-priority",
+            &replica.priority.unwrap_or(DEFAULT_PRIORITY).to_string(),
+        ),
+        ("slave-repl-offset", &offset.to_string()),
         ("replica-announced", "1"),
     ];
     common.write(reply, set, &more);

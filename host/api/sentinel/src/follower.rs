@@ -3,13 +3,14 @@
 //! The confirmation is a linearizable read. It fails on a leader that is cut off, on a follower of such a leader, and on
 //! a member that has not applied all that is committed. So no answer is older than `quorum_timeout_ms`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::documents::decode;
 use portolan_consensus::{Consistency, Key, Record, Revision, Scan, Space};
-use portolan_shards::{CLUSTER_PREFIX, Cluster, ShardsOptions};
+use portolan_engine::NodeId;
+use portolan_shards::{CLUSTER_PREFIX, Cluster, InstanceReport, Shards, ShardsOptions};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -19,16 +20,25 @@ use crate::index::NameIndex;
 use crate::peers::Sentinels;
 use crate::replica_set::ReplicaSet;
 use crate::server::SentinelServer;
+use crate::undisputed;
 
 /// How often the quorum is asked within its timeout, so that an election fits in.
 const CONFIRMATIONS: u32 = 10;
 /// The longest time between two confirmations, and the time between two questions to the other members.
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// How often the leader is asked what the nodes have told it.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Without their offsets.
+type Reports = HashMap<NodeId, InstanceReport>;
+
 /// The background work of a [`SentinelServer`]. Without it, the server names no master.
 pub struct Follower {
     server: Arc<SentinelServer>,
+    shards: Arc<Shards>,
     defaults: ShardsOptions,
+    reports: Reports,
     /// All clusters with the revisions of their documents, so that only changed ones are decoded.
     clusters: BTreeMap<Key, (Revision, Option<Arc<ReplicaSet>>)>,
     index: Arc<NameIndex>,
@@ -36,10 +46,12 @@ pub struct Follower {
 
 impl Follower {
     /// `defaults` apply to clusters without settings of their own.
-    pub fn new(server: Arc<SentinelServer>, defaults: ShardsOptions) -> Self {
+    pub fn new(server: Arc<SentinelServer>, shards: Arc<Shards>, defaults: ShardsOptions) -> Self {
         Self {
             server,
+            shards,
             defaults,
+            reports: Reports::new(),
             clusters: BTreeMap::new(),
             index: Arc::default(),
         }
@@ -50,8 +62,20 @@ impl Follower {
         let server = Arc::clone(&self.server);
         let expiry = watch::Sender::new(Instant::now());
         let sentinels = watch::Sender::new(Sentinels::new(&server.member));
+        let (shards, reports) = (Arc::clone(&self.shards), watch::Sender::new(Reports::new()));
+        let without_quorum = async {
+            if !server.requires_quorum {
+                undisputed::watch(&server, &shards, expiry.subscribe()).await;
+            }
+        };
         tokio::join!(
-            self.follow(expiry.subscribe(), sentinels.subscribe()),
+            self.follow(
+                expiry.subscribe(),
+                sentinels.subscribe(),
+                reports.subscribe()
+            ),
+            without_quorum,
+            fetch_reports(&server, &shards, &reports),
             report_expiry(&server, expiry.subscribe()),
             confirm(&server, &expiry),
             discover(&server, &sentinels),
@@ -62,13 +86,15 @@ impl Follower {
         mut self,
         mut expiry: watch::Receiver<Instant>,
         mut sentinels: watch::Receiver<Sentinels>,
+        mut reports: watch::Receiver<Reports>,
     ) {
         let mut store = self
             .server
             .member
             .watch(Space::Shards, CLUSTER_PREFIX, Revision::ZERO);
         // What the member knew before its start, so that early subscribers hear what has changed since.
-        self.refresh(Instant::now(), Sentinels::default()).await;
+        self.refresh(Instant::now(), Sentinels::default(), None)
+            .await;
         loop {
             tokio::select! {
                 () = store.changed() => {}
@@ -79,7 +105,9 @@ impl Follower {
             // A member that catches up passes through old failovers. Subscribers must hear only the result.
             if Instant::now() < expires {
                 let sentinels = sentinels.borrow_and_update().clone();
-                let events = self.refresh(expires, sentinels).await;
+                let is_news = reports.has_changed().unwrap_or(false);
+                let reports = is_news.then(|| reports.borrow_and_update().clone());
+                let events = self.refresh(expires, sentinels, reports).await;
                 if !events.is_empty() {
                     self.server.metrics.published(&events);
                     self.server
@@ -90,8 +118,15 @@ impl Follower {
         }
     }
 
-    /// Puts this member's copy of the store into the directory, and returns what has changed.
-    async fn refresh(&mut self, expires: Instant, sentinels: Sentinels) -> Vec<SentinelEvent> {
+    /// Puts this member's copy of the store into the directory, and returns what has changed. `reports` are given if
+    /// they are new.
+    async fn refresh(
+        &mut self,
+        expires: Instant,
+        sentinels: Sentinels,
+        reports: Option<Reports>,
+    ) -> Vec<SentinelEvent> {
+        let has_reports = reports.map(|it| self.reports = it).is_some();
         let mut events = Vec::new();
         let scan = Scan::prefix(CLUSTER_PREFIX);
         let Ok(page) = self
@@ -102,8 +137,9 @@ impl Follower {
         else {
             return events;
         };
-        if self.update_clusters(&page.items) || sentinels != self.index.sentinels {
-            let sets = self.clusters.values().filter_map(|(_, set)| set.clone());
+        if self.update_clusters(&page.items) || has_reports || sentinels != self.index.sentinels {
+            let sets = self.clusters.values().filter_map(|(_, set)| set.as_ref());
+            let sets = sets.map(|set| Arc::new(set.with(&self.reports)));
             let index = NameIndex::new(sets.collect(), sentinels);
             events = events::between(&self.index, &index);
             self.index = Arc::new(index);
@@ -184,7 +220,9 @@ async fn report_expiry(server: &SentinelServer, mut expiry: watch::Receiver<Inst
         match (had_quorum, has_quorum) {
             (false, true) => tracing::info!("the sentinel port names masters"),
             (true, false) => {
-                tracing::warn!("no contact with the quorum: the sentinel port names no master")
+                tracing::warn!(
+                    "no contact with the quorum: the sentinel port names at most the masters whose replicas it sees"
+                )
             }
             _ => {}
         }
@@ -200,5 +238,21 @@ async fn discover(server: &SentinelServer, sentinels: &watch::Sender<Sentinels>)
             sentinels.send_replace(found);
         }
         sleep(INTERVAL).await;
+    }
+}
+
+/// The last reports stand while there is no leader.
+async fn fetch_reports(server: &SentinelServer, shards: &Shards, reports: &watch::Sender<Reports>) {
+    loop {
+        if let Some(mut found) = shards.instance_reports(&server.member).await {
+            let offsets = found
+                .iter_mut()
+                .map(|(id, it)| (id.clone(), std::mem::take(&mut it.offset)));
+            server.directory.set_offsets(offsets.collect());
+            if found != *reports.borrow() {
+                reports.send_replace(found);
+            }
+        }
+        sleep(REPORT_INTERVAL).await;
     }
 }

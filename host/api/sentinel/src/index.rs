@@ -1,6 +1,6 @@
 //! All replica sets by their names, as of one revision.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
@@ -40,6 +40,17 @@ impl NameIndex {
         Self {
             names,
             sentinels,
+            ..Self::default()
+        }
+    }
+
+    /// The replica sets with these paths, under the names that they have here.
+    pub(crate) fn only(&self, paths: &BTreeSet<String>) -> Self {
+        let mut names = self.names.clone();
+        names.retain(|_, set| paths.contains(&set.path));
+        Self {
+            names,
+            sentinels: self.sentinels.clone(),
             ..Self::default()
         }
     }

@@ -1,18 +1,20 @@
 //! The protocol of Redis Sentinel: it tells clients where the master and the replicas of a replica set are.
 //!
-//! The port only reports what the store says. It talks to no node and changes nothing.
+//! The port reports what the store and the leader say, and changes nothing.
 //!
 //! ```text
 //! store, other members ──> follower ──> directory ──> session ──> connection ──> client
 //! ```
 //!
 //! * `replica_set`, `peers`, `index`: what clients are told, and under which names. `events`: what has changed.
-//! * `follower` keeps the `directory` up to date, and confirms it with the quorum.
+//! * `follower` keeps the `directory` up to date, and confirms it with the quorum. Without one, `undisputed` asks
+//!   the nodes.
 //! * `request`, `reply`, `glob`, `fields`: the wire format.
 //! * `server` admits clients, `connection` moves their bytes, and `session` answers their commands.
 
 #![forbid(unsafe_code)]
 
+mod clear_text;
 mod connection;
 mod directory;
 mod events;
@@ -30,7 +32,9 @@ pub mod request;
 mod server;
 mod session;
 mod subscriptions;
+mod undisputed;
 
+pub use clear_text::{ClearText, PasswordFileError};
 pub use follower::Follower;
 pub use options::{SentinelOptionError, SentinelOptions};
 pub use peers::advertise;

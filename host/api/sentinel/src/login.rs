@@ -23,22 +23,36 @@ pub(crate) fn without_token(
     (is_known && may_read_clusters(&who).is_ok()).then_some(who)
 }
 
-/// The holder of a token, or the error for the client. A wrong token is refused after a growing delay.
+/// The holder of a token or of the port's own password, or the error for the client. A wrong one is refused after a
+/// growing delay.
 pub(crate) async fn with_token(
     server: &SentinelServer,
     remote: IpAddr,
     token: &[u8],
+    takes_tokens: bool,
 ) -> Result<Identity, String> {
+    if server
+        .security
+        .clear_text
+        .as_ref()
+        .is_some_and(|it| it.admits(remote, token))
+    {
+        return Ok(Identity::anonymous());
+    }
     let access = &server.security.access;
     let token = String::from_utf8_lossy(token);
     let shown = Credentials {
         token: Some(&token),
         certificate: None,
     };
-    let error = match access.identify(shown) {
-        Ok(who) => return may_read_clusters(&who).map(|()| who),
-        Err(error @ LoginError::NotReady) => return Err(format!("LOADING {error}")),
-        Err(error) => error,
+    let error = match takes_tokens.then(|| access.identify(shown)) {
+        Some(Ok(who)) => return may_read_clusters(&who).map(|()| who),
+        Some(Err(error @ LoginError::NotReady)) => return Err(format!("LOADING {error}")),
+        Some(Err(error)) => error.to_string(),
+        None => {
+            "this is not the password of sentinel.password_file, and tokens are only taken over TLS"
+                .to_owned()
+        }
     };
     server.metrics.failed_logins.inc();
     if access.is_news(Some(remote)) {

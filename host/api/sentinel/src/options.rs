@@ -2,7 +2,9 @@
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 /// The options of the port for Sentinel's clients.
@@ -13,8 +15,15 @@ pub struct SentinelOptions {
     pub listen: Option<SocketAddr>,
     /// `host:port` under which the other members name this port to their clients.
     pub advertise: Option<String>,
-    /// How long after its last contact with the quorum this member still names masters.
+    /// The networks whose clients may speak in clear, such as `["10.1.0.0/16"]`. They log in with the password in
+    /// `password_file`, and see all replica sets.
+    pub clear_text_networks: Vec<IpNet>,
+    /// The file that holds the password of those clients and nothing else. Do not use a token.
+    pub password_file: Option<PathBuf>,
+    /// How long after its last contact with the quorum this member still names the masters that it has stored.
     pub quorum_timeout_ms: u64,
+    /// Whether it names no master after that. Otherwise it names one that all of its replicas still follow.
+    pub require_quorum: bool,
     /// The most open connections.
     pub max_connections: usize,
     /// How long a client may take to log in, to finish a command, and to take a reply or an event.
@@ -26,30 +35,46 @@ impl Default for SentinelOptions {
         Self {
             listen: None,
             advertise: None,
+            clear_text_networks: Vec::new(),
+            password_file: None,
             quorum_timeout_ms: 5_000,
+            require_quorum: false,
             max_connections: 20_000,
             client_timeout_ms: 10_000,
         }
     }
 }
 
-/// An option of `[sentinel]` that is out of its range.
+/// What is wrong in `[sentinel]`.
 #[derive(Debug, thiserror::Error)]
-#[error("sentinel.{option} must be from {} to {}", range.start(), range.end())]
-pub struct SentinelOptionError {
-    option: &'static str,
-    range: RangeInclusive<u64>,
+pub enum SentinelOptionError {
+    /// A number is out of its range.
+    #[error("sentinel.{option} must be from {} to {}", range.start(), range.end())]
+    OutOfRange {
+        /// Its name.
+        option: &'static str,
+        /// Its range.
+        range: RangeInclusive<u64>,
+    },
+    /// Only one of the two options for clear text is set.
+    #[error(
+        "sentinel.clear_text_networks and sentinel.password_file need one another: set both, or neither"
+    )]
+    ClearText,
 }
 
 impl SentinelOptions {
-    /// Checks the numbers.
+    /// Checks the options.
     ///
     /// # Errors
-    /// The first one that is out of its range.
+    /// The first one that is wrong.
     pub fn check(&self) -> Result<(), SentinelOptionError> {
+        if self.clear_text_networks.is_empty() != self.password_file.is_none() {
+            return Err(SentinelOptionError::ClearText);
+        }
         let within = |option, value, range: RangeInclusive<u64>| match range.contains(&value) {
             true => Ok(()),
-            false => Err(SentinelOptionError { option, range }),
+            false => Err(SentinelOptionError::OutOfRange { option, range }),
         };
         within(
             "quorum_timeout_ms",

@@ -1,12 +1,11 @@
 //! What clients are told about one replica set.
 
+use std::collections::HashMap;
+
 use portolan_access::{Identity, Scope, Target, Verb, decide};
 use portolan_consensus::Revision;
 use portolan_engine::{NodeAddr, NodeId};
-use portolan_shards::{Cluster, Node, Outage, ShardsOptions};
-
-/// The default of `replica-priority`.
-const DEFAULT_PRIORITY: u32 = 100;
+use portolan_shards::{Cluster, InstanceReport, Node, Outage, ShardsOptions};
 
 /// The part of a cluster's document that Sentinel's protocol can express.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +27,7 @@ pub(crate) struct ReplicaSet {
 pub(crate) struct Instance {
     pub(crate) id: NodeId,
     pub(crate) addr: NodeAddr,
-    pub(crate) priority: u32,
+    pub(crate) priority: Option<u32>,
     pub(crate) state: InstanceState,
 }
 
@@ -36,7 +35,7 @@ pub(crate) struct Instance {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InstanceState {
     Up,
-    /// A replica that answers, but is drained or lacks data.
+    /// It answers, but cannot store writes, or is a replica that is drained or lacks data.
     Unfit,
     Down,
     /// Another server answers at its address.
@@ -48,7 +47,7 @@ impl Instance {
         Self {
             id: node.id.clone(),
             addr: node.addr.clone(),
-            priority: node.placement.priority.unwrap_or(DEFAULT_PRIORITY),
+            priority: node.placement.priority,
             state: match node.outage {
                 Some(Outage::Down) => InstanceState::Down,
                 Some(Outage::Stranger) => InstanceState::Stranger,
@@ -75,7 +74,7 @@ impl ReplicaSet {
             return None;
         }
         let shard = cluster.shards.first()?;
-        let master = shard.master()?;
+        let master = shard.announced_master()?;
         let replicas = shard.nodes.iter().filter(|node| node.id != master.id);
         let settings = &cluster.settings;
         let interval_ms = settings
@@ -88,12 +87,29 @@ impl ReplicaSet {
             created,
             epoch: cluster.version,
             down_after_ms: interval_ms.saturating_mul(probes.into()),
-            is_handing_over: shard.is_handing_over(),
+            is_handing_over: shard.is_handing_over() || shard.nodes.iter().any(Node::is_appointed),
             master: Instance::new(master, true),
             replicas: replicas
-                .map(|node| Instance::new(node, node.serves_reads()))
+                .map(|node| Instance::new(node, node.serves_reads() || node.is_appointed()))
                 .collect(),
         })
+    }
+
+    /// The same with what its nodes have told the leader.
+    pub(crate) fn with(&self, reports: &HashMap<NodeId, InstanceReport>) -> Self {
+        let mut set = self.clone();
+        set.replicas
+            .retain(|it| reports.get(&it.id).is_none_or(|report| report.is_announced));
+        for instance in set.replicas.iter_mut().chain([&mut set.master]) {
+            let Some(report) = reports.get(&instance.id) else {
+                continue;
+            };
+            instance.priority = instance.priority.or(report.priority);
+            if report.has_storage_error && instance.is_up() {
+                instance.state = InstanceState::Unfit;
+            }
+        }
+        set
     }
 
     /// The name that it claims besides its path.
@@ -123,7 +139,7 @@ impl ReplicaSet {
         let instance = |addr: &str| Instance {
             id: NodeId::random(),
             addr: addr.parse().unwrap(),
-            priority: DEFAULT_PRIORITY,
+            priority: None,
             state: InstanceState::Up,
         };
         Self {

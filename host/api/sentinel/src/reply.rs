@@ -46,8 +46,8 @@ impl Reply {
         self.line('-', text.replace(['\r', '\n'], " "))
     }
 
-    pub(crate) fn integer(&mut self, value: u64) -> &mut Self {
-        self.line(':', value)
+    pub(crate) fn integer(&mut self, value: impl Into<i128>) -> &mut Self {
+        self.line(':', value.into())
     }
 
     pub(crate) fn string(&mut self, value: impl AsRef<[u8]>) -> &mut Self {

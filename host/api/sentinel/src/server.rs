@@ -14,6 +14,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 
+use crate::clear_text::ClearText;
 use crate::connection;
 use crate::directory::MasterDirectory;
 use crate::metrics::{Disconnect, SentinelMetrics};
@@ -50,6 +51,8 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 pub struct PortSecurity {
     /// Whether clients may speak in clear and, if `access` lets everybody in, without a token.
     pub is_open: bool,
+    /// Who may speak in clear although the port is not open.
+    pub clear_text: Option<ClearText>,
     /// The tokens and roles.
     pub access: Arc<Access>,
     /// What clients over TLS are shown.
@@ -66,6 +69,7 @@ pub struct SentinelServer {
     pub(crate) metrics: SentinelMetrics,
     pub(crate) refusals: RefusalLog,
     pub(crate) quorum_timeout: Duration,
+    pub(crate) requires_quorum: bool,
     pub(crate) client_timeout: Duration,
     pub(crate) max_connections: usize,
 }
@@ -92,6 +96,7 @@ impl SentinelServer {
             metrics,
             refusals: RefusalLog::new(),
             quorum_timeout: Duration::from_millis(options.quorum_timeout_ms),
+            requires_quorum: options.require_quorum,
             client_timeout: Duration::from_millis(options.client_timeout_ms),
             max_connections: options.max_connections,
         }))

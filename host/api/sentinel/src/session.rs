@@ -1,8 +1,9 @@
-//! The state of one client, and the commands that change it. `sentinel` and `info` have those that only read.
+//! The state of one client, and the commands that change it. `sentinel`, `info` and `commands` have those that only read.
 //!
 //! An error is the text that the client gets. Where Sentinel has the same error, it has Sentinel's words: libraries
 //! compare them.
 
+mod commands;
 mod info;
 mod sentinel;
 
@@ -31,6 +32,8 @@ pub(crate) struct Session {
     pub(crate) remote: IpAddr,
     pub(crate) reply: Reply,
     pub(crate) subscriptions: Subscriptions,
+    /// False in clear on a port that is not open.
+    pub(crate) takes_tokens: bool,
     id: u64,
     name: Option<Box<[u8]>>,
     /// None until the client has logged in.
@@ -51,6 +54,7 @@ impl Session {
             remote,
             reply: Reply::default(),
             subscriptions: Subscriptions::default(),
+            takes_tokens: true,
             id,
             name: None,
             who: None,
@@ -66,7 +70,7 @@ impl Session {
     }
 
     async fn log_in(&mut self, token: &[u8]) -> Result<(), String> {
-        let who = login::with_token(&self.server, self.remote, token).await?;
+        let who = login::with_token(&self.server, self.remote, token, self.takes_tokens).await?;
         (self.who, self.permit) = (Some(who), None);
         Ok(())
     }
@@ -105,7 +109,9 @@ impl Session {
                 self.reply.status("OK");
                 return ControlFlow::Break(());
             }
-            "auth" | "hello" | "client" | "info" | "role" | "sentinel" if self.only_listens() => {
+            "auth" | "hello" | "client" | "command" | "info" | "role" | "sentinel"
+                if self.only_listens() =>
+            {
                 Err(format!(
                     "ERR Can't execute '{command}': only (P)SUBSCRIBE / (P)UNSUBSCRIBE / PING / QUIT are \
                  allowed in this context"
@@ -134,6 +140,7 @@ impl Session {
                 sentinel::execute(server, who, &keyword(name), rest, reply)?
             }
             ("info", sections) => info::info(server, who, sections, reply),
+            ("command", arguments) => commands::execute(arguments, reply)?,
             ("role", []) => info::role(server, who, reply),
             ("ping", [] | [_]) => self.ping(arguments.first().copied()),
             ("client", [name, rest @ ..]) => self.client(&keyword(name), rest)?,

@@ -147,6 +147,8 @@ kinds! {
     WritesLost = "writes-lost",
     /// A shard takes no writes although its master answers.
     ShardUnwritable = "shard-unwritable",
+    /// A node could not take part in a failover.
+    FailoverBlocked = "failover-blocked",
     /// A node has a newer topology than the one that is stored.
     VersionConflict = "version-conflict",
     /// A migration is under way and does not advance.

@@ -10,7 +10,7 @@ use crate::forks::LogComparison;
 use crate::link;
 use crate::migration::{Arrival, Migration, Started, Stopped, Transfer};
 use crate::names::{NodeAddr, NodeId};
-use crate::node::{Inspection, NodeAccess, NodeError, Peer, Probe, Statistics};
+use crate::node::{Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, Statistics};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
 
@@ -26,6 +26,11 @@ pub trait Engine: Send + Sync {
     /// Whether nothing listens at an address: the server has ended. A busy one still accepts connections.
     async fn has_ended(&self, addr: &NodeAddr) -> bool {
         link::has_ended(addr).await
+    }
+
+    /// Whether an address accepts no connection, for servers that watch one another. A busy server does.
+    async fn is_silent(&self, _: &NodeAddr) -> bool {
+        false
     }
 
     /// Returns when a node closes an idle connection, as it does when its process ends.
@@ -58,9 +63,37 @@ pub trait Engine: Send + Sync {
         Ok(())
     }
 
-    /// The addresses that the replicas of a node outside cluster mode have announced to it.
-    async fn replicas(&self, _: &NodeAccess) -> Result<Vec<NodeAddr>, NodeError> {
-        Ok(vec![])
+    /// Stops the writes of the master `id` for a while, if it is another than `process`, even while it loads its data. The
+    /// next push ends that. For servers that take writes as soon as they have started.
+    async fn fence_restarted(
+        &self,
+        _: &NodeAccess,
+        _id: &NodeId,
+        _process: Option<&str>,
+    ) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// What a node whose probe has a lineage has done since its start.
+    async fn since_start(&self, _: &NodeAccess) -> Result<SinceStart, NodeError> {
+        Ok(SinceStart::default())
+    }
+
+    /// Sets whether a master whose probe has a lineage lets replicas wait for their full copy. That protects those which
+    /// could not be held because they were down. Idempotent.
+    async fn withhold(&self, _: &NodeAccess, _withholds: bool) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Checks on a new connection that a node takes all commands of a failover; [`NodeError::Unsupported`] says what
+    /// to change. Returns the login with which it would follow a master, if it shows that.
+    async fn rehearse(&self, _: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
+        Ok(None)
+    }
+
+    /// Checks that a node would let a replica with this login follow it.
+    async fn admits_replica(&self, _: &NodeAccess, _login: &NodeAccess) -> Result<(), NodeError> {
+        Ok(())
     }
 
     /// Lets a held replica follow its master again. It must have this topology already. Idempotent.
@@ -148,6 +181,18 @@ pub trait Engine: Send + Sync {
     /// The state of the source's last migration; none if there was none since it started. For servers that do
     /// not move keys on their own, this call moves some of them.
     async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError>;
+
+    /// Whether a replica that replaces this master would not know which of its slots are half moved.
+    async fn forgets_open_slots(&self, _: &NodeAccess) -> Result<bool, NodeError> {
+        Ok(false)
+    }
+
+    /// Has both ends of a slot that is half moved know one another again, after its source was replaced. Returns how
+    /// many keys that had moved were written anew at the source meanwhile. The moved ones keep their names, and the
+    /// others get a hash tag and [`CONFLICT_PREFIX`](crate::CONFLICT_PREFIX) before theirs.
+    async fn reopen(&self, _: &Transfer) -> Result<u64, NodeError> {
+        Ok(0)
+    }
 
     /// Whether the slots have arrived at the target. The source cannot tell for sure: it forgets a migration
     /// when it restarts. Sending the slots again would overwrite what the target has written since.

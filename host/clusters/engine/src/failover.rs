@@ -2,7 +2,32 @@
 
 use std::time::Duration;
 
+use redis::Pipeline;
+
+use crate::link::command;
 use crate::node::NodeError;
+
+/// After so many seconds without an acknowledgement, a replica does not count for `min-replicas-to-write`. Replicas
+/// acknowledge once a second.
+const MAX_LAG_S: &str = "2";
+
+/// The commands that have a master of Redis or Valkey refuse writes while fewer replicas follow it.
+pub(crate) fn require_replicas(count: u32) -> Pipeline {
+    let mut commands = Pipeline::new();
+    commands.add_command(command(&[
+        "CONFIG",
+        "SET",
+        "min-replicas-max-lag",
+        MAX_LAG_S,
+    ]));
+    commands.add_command(command(&[
+        "CONFIG",
+        "SET",
+        "min-replicas-to-write",
+        &count.to_string(),
+    ]));
+    commands
+}
 
 /// The settings of a node that decide how a failover ends, and that its probe does not show.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -82,6 +82,7 @@ pub(crate) fn probe(info: &str, id: &str, cluster_state: ClusterState) -> Result
         last_contact_s: replication.last_contact_s,
         is_barred: priority == Some(0),
         priority,
+        is_announced: field(info, "replica_announced") != Some("0"),
         ..Probe::new(cluster_state, replication.role, replication.sequence)
     })
 }

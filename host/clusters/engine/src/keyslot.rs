@@ -23,14 +23,15 @@ pub(crate) fn key_in(slot: u16) -> String {
 
 /// The same for any of several slots, which takes fewer attempts.
 pub(crate) fn key_among(slots: RangeInclusive<u16>) -> String {
-    let tags = (0_u32..).map(|number| number.to_string());
+    format!("{{{}}}portolan-{}", tag_of(slots), NodeId::random())
+}
+
+/// The least number that is a hash tag of one of these slots.
+pub(crate) fn tag_of(slots: RangeInclusive<u16>) -> String {
+    let mut tags = (0_u32..).map(|number| number.to_string());
     // Consecutive numbers spread evenly over the slots, so one of the tags fits.
-    let tag = tags.into_iter().find(|tag| slots.contains(&hash_slot(tag)));
-    format!(
-        "{{{}}}portolan-{}",
-        tag.unwrap_or_default(),
-        NodeId::random()
-    )
+    tags.find(|tag| slots.contains(&hash_slot(tag)))
+        .unwrap_or_default()
 }
 
 fn crc16(bytes: &[u8]) -> u16 {

@@ -28,7 +28,7 @@ use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
-use crate::{risks, write_test};
+use crate::{rehearsal, risks, write_test};
 
 /// Part of the error of a node that belongs to no cluster. Older servers put `ERR ` in front.
 const NOT_INITIALISED: &str = "The cluster is not initialized";
@@ -115,6 +115,14 @@ impl Engine for Kvrocks {
 
     async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
         write_test::run(EngineKind::Kvrocks, node, slots).await
+    }
+
+    async fn rehearse(&self, node: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
+        rehearsal::run(EngineKind::Kvrocks, ClusterMode::Sharded, node).await
+    }
+
+    async fn admits_replica(&self, node: &NodeAccess, login: &NodeAccess) -> Result<(), NodeError> {
+        rehearsal::admits_replica(EngineKind::Kvrocks, node, login).await
     }
 
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {

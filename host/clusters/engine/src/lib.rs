@@ -6,7 +6,7 @@
 //! * `names`, `slots`, `keyslot`, `kind`: addresses and ids of nodes, hash slots, kinds of servers.
 //! * `node`, `figures`, `topology`, `forks`, `failover`, `migration`: the arguments and results of an engine.
 //! * `strays`: finds the writes that only a future replica has.
-//! * `risks`: finds the settings that invite the loss of data. `write_test` tries a write.
+//! * `risks`: finds the settings that invite the loss of data. `write_test` tries a write, `rehearsal` a failover.
 //! * `engine`: the port; `engines` picks the engine for a kind of server.
 //! * `kvrocks`, `redis`: the engines for real servers; `link` holds their connections, `info` reads `INFO`.
 //! * `standalone`: the engine for replica sets of all three; `sentinel` asks a Sentinel about one.
@@ -32,6 +32,7 @@ mod migration;
 mod names;
 mod node;
 mod redis;
+mod rehearsal;
 mod risks;
 mod sentinel;
 mod slots;
@@ -54,14 +55,16 @@ pub use self::forks::{Forks, LogComparison};
 pub use self::keyslot::hash_slot;
 pub use self::kind::{ClusterMode, EngineKind};
 pub use self::kvrocks::Kvrocks;
-pub use self::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
+pub use self::migration::{
+    Arrival, CONFLICT_PREFIX, Migration, MigrationState, Started, Stopped, Transfer,
+};
 pub use self::names::{InvalidName, NodeAddr, NodeId};
 pub use self::node::{
-    ClusterState, Inspection, Lineage, NodeAccess, NodeError, Peer, Probe, SlotStatistics,
-    Statistics, WriteRefusal,
+    ClusterState, Inspection, Lineage, NodeAccess, NodeError, PING_BYTES, Peer, Probe,
+    SHORTEST_WRITE, SinceStart, SlotStatistics, Statistics, WriteRefusal,
 };
 pub use self::redis::Redis;
-pub use self::sentinel::watched_by_sentinel;
+pub use self::sentinel::{WatchedMaster, watched_by_sentinel};
 pub use self::slots::{InvalidSlots, SLOTS, SlotRange, SlotSet, even_split, parse_ranges};
 pub use self::standalone::{check_identity, tagged_anew};
 pub use self::tls::{InvalidTls, NodeTls, TlsSettings};

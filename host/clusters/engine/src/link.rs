@@ -16,7 +16,7 @@ use redis::{
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-pub(crate) use self::socket::{has_ended, wait_for_close};
+pub(crate) use self::socket::{has_ended, is_silent, wait_for_close};
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError};
 
@@ -58,11 +58,12 @@ struct CachedConnection {
 }
 
 impl CachedConnection {
-    /// Over TLS, Kvrocks leaves a connection open after `CLIENT KILL`, and never answers again. Probes give up before
-    /// the connection's own timeout, so that would not replace it.
+    /// After a network has dropped its packets for a while, TCP waits about as long again before it sends them anew. And
+    /// over TLS, Kvrocks never answers after `CLIENT KILL`. Probes give up before the connection's own timeout, so that
+    /// would not replace it.
     fn is_mute(&self, patience: Duration) -> bool {
         let since = *self.unanswered_since.lock();
-        self.access.tls.is_some() && since.is_some_and(|it| it.elapsed() > patience)
+        since.is_some_and(|it| it.elapsed() > patience)
     }
 }
 

@@ -4,6 +4,9 @@ use crate::names::NodeId;
 use crate::node::NodeAccess;
 use crate::slots::{SlotRange, SlotSet};
 
+/// Marks the second version of a key that existed at both ends of a migration.
+pub const CONFLICT_PREFIX: &str = "portolan-conflict:";
+
 /// The slots to move, and the masters between which they move.
 #[derive(Clone)]
 pub struct Transfer {

@@ -8,6 +8,11 @@ use crate::slots::SlotSet;
 use crate::tls::NodeTls;
 use crate::topology::Role;
 
+/// The length of `DEL k` in the replication stream of Redis and Valkey.
+pub const SHORTEST_WRITE: u64 = 20;
+/// The length of a `PING` there.
+pub const PING_BYTES: u64 = 14;
+
 /// The address and credentials of a node.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NodeAccess {
@@ -68,6 +73,19 @@ impl NodeError {
     pub fn is_absence(&self) -> bool {
         matches!(self, Self::Unreachable(_) | Self::Stranger(_))
     }
+
+    /// Whether the node is alive and serves nobody, for a time that nobody knows: it loads its data, or runs a script.
+    pub fn is_stuck(&self) -> bool {
+        match self {
+            Self::Refused(reason) => reason.starts_with("BUSY "),
+            other => *other == Self::Loading,
+        }
+    }
+
+    /// Whether a master that answers so has to be replaced, if that lasts.
+    pub fn is_outage(&self) -> bool {
+        self.is_absence() || self.is_stuck()
+    }
 }
 
 /// Whether a node can join a cluster.
@@ -107,6 +125,8 @@ pub struct Probe {
     pub last_contact_s: Option<u64>,
     /// The position of its data in the replication history; grows with each write.
     pub sequence: u64,
+    /// A lower sequence number, if all that its history has since then is known to be pings and messages.
+    pub last_write: Option<u64>,
     /// Names its process: another name means that it was restarted.
     pub process: Option<String>,
     /// Where its data comes from, if its kind of server says so.
@@ -119,10 +139,16 @@ pub struct Probe {
     pub is_barred: bool,
     /// Whether it is a replica that is kept from its master: see [`Engine::hold`](crate::Engine::hold).
     pub is_held: bool,
+    /// Whether a replica waits for a copy that it withholds: see [`Engine::withhold`](crate::Engine::withhold).
+    pub is_withholding: bool,
+    /// False for a replica with `replica-announced no`.
+    pub is_announced: bool,
     /// The priority that a replica has in its own settings.
     pub priority: Option<u32>,
     /// Outside cluster mode: the address of a replica's master.
     pub follows: Option<NodeAddr>,
+    /// Outside cluster mode: the addresses that its replicas have announced to it.
+    pub replicas: Vec<NodeAddr>,
     /// Outside cluster mode: whether Portolan keeps it from taking writes.
     pub is_fenced: bool,
     /// Outside cluster mode: how many Sentinels watch it.
@@ -139,18 +165,38 @@ impl Probe {
             is_linked: role == Role::Slave,
             last_contact_s: None,
             sequence,
+            last_write: None,
             process: None,
             lineage: None,
             write_refusal: None,
             is_cluster_down: false,
             is_barred: false,
             is_held: false,
+            is_withholding: false,
+            is_announced: true,
             priority: None,
             follows: None,
+            replicas: vec![],
             is_fenced: false,
             sentinels: 0,
         }
     }
+
+    /// The sequence number that a replica needs in order to have all of its writes.
+    pub fn written(&self) -> u64 {
+        self.last_write.unwrap_or(self.sequence)
+    }
+}
+
+/// What a process of Redis or Valkey has done since it has loaded its data.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SinceStart {
+    /// How many commands that write it has carried out.
+    pub writes: u64,
+    /// How many keys have expired or were evicted.
+    pub dropped_keys: u64,
+    /// Whether a replica has synchronised with it.
+    pub was_followed: bool,
 }
 
 /// The replication history of a Redis or Valkey node. Sequence numbers can be compared only within one history, and
@@ -171,6 +217,21 @@ pub struct Lineage {
     pub log_bytes: Option<u64>,
     /// How many writes its last snapshot lacks.
     pub unsaved: u64,
+}
+
+impl Lineage {
+    /// Whether the sequence numbers of both count the same history, at least up to a failover.
+    pub fn is_related_to(&self, other: &Self) -> bool {
+        let ids = |it: &Self| [Some(it.id.clone()), it.parent.clone().map(|(id, _)| id)];
+        ids(self)
+            .iter()
+            .any(|id| id.is_some() && ids(other).contains(id))
+    }
+
+    /// The number of its keys without a time to live.
+    pub fn lasting_keys(&self) -> u64 {
+        self.keys.saturating_sub(self.expiring)
+    }
 }
 
 /// Why a node refuses writes.

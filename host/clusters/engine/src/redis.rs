@@ -8,36 +8,45 @@
 mod hold;
 mod key_by_key;
 mod migrate;
+mod open_slots;
 mod probe;
 mod promote;
 mod topology;
 mod turns;
 mod view;
+mod withhold;
+mod writes;
 
 use std::time::Duration;
 
 use async_trait::async_trait;
 use redis::{FromRedisValue, Pipeline};
 
+pub(crate) use self::hold::own_password;
 use self::turns::Turns;
 use self::view::GossipView;
+use self::writes::LastWrites;
 use crate::engine::Engine;
 use crate::failover::{FailoverSettings, RoleSwitch};
 use crate::figures::NodeFigures;
 use crate::info::{field, number, without_cluster_mode};
 use crate::kind::{ClusterMode, EngineKind};
-use crate::link::{NodeConnections, command};
+use crate::link::{self, NodeConnections, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
-use crate::names::NodeId;
-use crate::node::{Inspection, NodeAccess, NodeError, Peer, Probe, SlotStatistics, Statistics};
+use crate::names::{NodeAddr, NodeId};
+use crate::node::{
+    Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
+};
 use crate::slots::{SLOTS, SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
-use crate::{risks, write_test};
+use crate::{rehearsal, risks, write_test};
 
 /// How long to wait before asking a node again whether something has happened.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// How long to wait for the answer to a command that moves keys. The server does nothing else meanwhile.
 const MOVING: Duration = Duration::from_secs(30);
+/// From this release on, Valkey tells its replicas which slots are half moved.
+const REPLICATES_OPEN_SLOTS: u32 = 8;
 
 /// The engine for Redis and Valkey.
 #[derive(Clone)]
@@ -46,6 +55,7 @@ pub struct Redis {
     /// For commands that can take long.
     slow_links: NodeConnections,
     turns: Turns,
+    last_writes: LastWrites,
 }
 
 impl Redis {
@@ -55,6 +65,7 @@ impl Redis {
             links: NodeConnections::new(client_name),
             slow_links: NodeConnections::patient(client_name, MOVING),
             turns: Turns::default(),
+            last_writes: LastWrites::default(),
         }
     }
 
@@ -73,6 +84,12 @@ impl Redis {
     pub(crate) async fn min_replicas(&self, node: &NodeAccess) -> Result<u32, NodeError> {
         let count = self.links.setting(node, "min-replicas-to-write").await?;
         Ok(count.and_then(|it| it.parse().ok()).unwrap_or(0))
+    }
+
+    /// The major release of Valkey; none for Redis.
+    async fn valkey_release(&self, node: &NodeAccess) -> Result<Option<u32>, NodeError> {
+        let server: String = self.ask(node, &["INFO", "server"]).await?;
+        Ok(field(&server, "valkey_version").and_then(|it| it.split('.').next()?.parse().ok()))
     }
 
     async fn view(&self, node: &NodeAccess) -> Result<GossipView, NodeError> {
@@ -148,6 +165,34 @@ impl Engine for Redis {
 
     async fn release(&self, node: &NodeAccess, _: &Topology) -> Result<(), NodeError> {
         self.restore_password(node).await
+    }
+
+    async fn is_silent(&self, addr: &NodeAddr) -> bool {
+        link::is_silent(addr).await
+    }
+
+    async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
+        self.count_since_start(node).await
+    }
+
+    async fn withhold(&self, node: &NodeAccess, withholds: bool) -> Result<(), NodeError> {
+        self.set_withholding(node, withholds).await
+    }
+
+    async fn rehearse(&self, node: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
+        rehearsal::run(EngineKind::Redis, ClusterMode::Sharded, node).await
+    }
+
+    async fn admits_replica(&self, node: &NodeAccess, login: &NodeAccess) -> Result<(), NodeError> {
+        rehearsal::admits_replica(EngineKind::Redis, node, login).await
+    }
+
+    async fn forgets_open_slots(&self, node: &NodeAccess) -> Result<bool, NodeError> {
+        Ok(self.valkey_release(node).await? < Some(REPLICATES_OPEN_SLOTS))
+    }
+
+    async fn reopen(&self, transfer: &Transfer) -> Result<u64, NodeError> {
+        self.reopen_slots(transfer).await
     }
 
     async fn bar(&self, node: &NodeAccess, is_barred: bool) -> Result<(), NodeError> {

@@ -1,6 +1,7 @@
 //! Asks a running Sentinel about a replica set.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use crate::link::{NodeConnections, command};
 use crate::names::NodeAddr;
@@ -11,11 +12,22 @@ const LISTED: usize = 10;
 
 type Fields = HashMap<String, String>;
 
-/// The nodes that a Sentinel watches under a name, the master first.
+/// What a Sentinel has for one name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WatchedMaster {
+    /// The nodes, the master first.
+    pub nodes: Vec<NodeAddr>,
+    /// `down-after-milliseconds`.
+    pub down_after: Option<Duration>,
+    /// The names of the settings with which it runs scripts.
+    pub scripts: Vec<&'static str>,
+}
+
+/// What a Sentinel watches under a name.
 pub async fn watched_by_sentinel(
     sentinel: &NodeAccess,
     name: &str,
-) -> Result<Vec<NodeAddr>, NodeError> {
+) -> Result<WatchedMaster, NodeError> {
     let link = NodeConnections::new("portolan");
     let masters: Vec<Fields> = match link.ask(sentinel, &command(&["SENTINEL", "MASTERS"])).await {
         Err(NodeError::Refused(reason)) if reason.contains("unknown command") => {
@@ -50,5 +62,13 @@ pub async fn watched_by_sentinel(
     let address =
         |node: &Fields| NodeAddr::listed(&format!("{}:{}", node.get("ip")?, node.get("port")?));
     let nodes: Option<_> = [master].into_iter().chain(&replicas).map(address).collect();
-    nodes.ok_or_else(|| NodeError::InvalidReply("a node without an address".into()))
+    let down_after_ms = master
+        .get("down-after-milliseconds")
+        .and_then(|it| it.parse().ok());
+    let scripts = ["notification-script", "client-reconfig-script"].into_iter();
+    Ok(WatchedMaster {
+        nodes: nodes.ok_or_else(|| NodeError::InvalidReply("a node without an address".into()))?,
+        down_after: down_after_ms.map(Duration::from_millis),
+        scripts: scripts.filter(|it| master.contains_key(*it)).collect(),
+    })
 }

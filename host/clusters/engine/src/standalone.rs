@@ -23,12 +23,12 @@ use crate::kind::{ClusterMode, EngineKind};
 use crate::kvrocks::Kvrocks;
 use crate::link::{NodeConnections, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
-use crate::names::{NodeAddr, NodeId};
-use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, Statistics};
+use crate::names::NodeId;
+use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, SinceStart, Statistics};
 use crate::redis::Redis;
-use crate::risks;
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Role, Topology};
+use crate::{rehearsal, risks};
 
 /// The engine for replica sets, around the one for clusters of the same server.
 pub(crate) enum Standalone {
@@ -179,9 +179,50 @@ impl Engine for Standalone {
         self.change(node, Change::Fence).await.map(drop)
     }
 
+    async fn fence_restarted(
+        &self,
+        node: &NodeAccess,
+        id: &NodeId,
+        process: Option<&str>,
+    ) -> Result<(), NodeError> {
+        match self {
+            // Its log can be compared with those of its replicas.
+            Self::Kvrocks(_) => Ok(()),
+            Self::Redis(_) => self.pause_restarted(node, id, process).await,
+        }
+    }
+
+    async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
+        self.server().since_start(node).await
+    }
+
+    async fn withhold(&self, node: &NodeAccess, withholds: bool) -> Result<(), NodeError> {
+        self.server().withhold(node, withholds).await?;
+        match withholds {
+            true => Ok(()),
+            false => self.change(node, Change::Persist).await.map(drop),
+        }
+    }
+
+    async fn rehearse(&self, node: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
+        rehearsal::run(self.kind(), ClusterMode::ReplicaSet, node).await
+    }
+
+    async fn admits_replica(&self, node: &NodeAccess, login: &NodeAccess) -> Result<(), NodeError> {
+        self.server().admits_replica(node, login).await
+    }
+
     async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
         match self {
-            Self::Kvrocks(_) => self.release_replica(node, topology).await,
+            Self::Kvrocks(_) => {
+                let probe = self.probe(node).await?;
+                if !probe.is_held {
+                    return Ok(());
+                }
+                id_at(&probe, topology)?;
+                self.replace_topology(node, member_at(node, topology)?, topology, false)
+                    .await
+            }
             Self::Redis(redis) => {
                 redis.release(node, topology).await?;
                 self.change(node, Change::Persist).await.map(drop)
@@ -208,7 +249,8 @@ impl Engine for Standalone {
             return Ok(0);
         };
         let probe = self.probe(replica).await?;
-        let id = id_at(&probe, topology)?;
+        id_at(&probe, topology)?;
+        let id = member_at(replica, topology)?;
         self.change(replica, Change::Unlink).await?;
         let mark = kvrocks.overtake(replica, master).await;
         self.replace_topology(replica, id, topology, false).await?;
@@ -221,14 +263,6 @@ impl Engine for Standalone {
 
     async fn topology(&self, _: &NodeAccess) -> Result<Option<Topology>, NodeError> {
         Ok(None)
-    }
-
-    async fn replicas(&self, node: &NodeAccess) -> Result<Vec<NodeAddr>, NodeError> {
-        let info: String = self
-            .links()
-            .ask(node, &command(&["INFO", "replication"]))
-            .await?;
-        Ok(probe::replicas(&info))
     }
 
     async fn push(
@@ -315,6 +349,14 @@ impl Engine for Standalone {
         self.change(node, Change::Unlink).await?;
         self.reset(node).await
     }
+}
+
+/// The id under which a topology has a node. Its probe shows another one after its data directory has moved.
+fn member_at<'a>(node: &NodeAccess, topology: &'a Topology) -> Result<&'a NodeId, NodeError> {
+    let member = topology.members.iter().find(|it| it.addr == node.addr);
+    member
+        .map(|it| &it.id)
+        .ok_or_else(|| NodeError::Refused("it is not in its topology".into()))
 }
 
 fn no_slots() -> NodeError {

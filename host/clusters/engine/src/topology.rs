@@ -89,7 +89,7 @@ pub struct Topology {
     pub appointed: Vec<NodeId>,
     /// The histories of the replicas, for engines whose nodes do not compare them on their own.
     pub histories: Vec<ReplicaHistory>,
-    /// The `min-replicas-to-write` of the master of a replica set; none to leave it as it is.
+    /// The `min-replicas-to-write` of the node that gets it, or of the master of a replica set; none to leave it as it is.
     pub min_replicas: Option<u32>,
 }
 

@@ -17,6 +17,7 @@ pub use self::node::NewNode;
 pub use self::node::{Node, Outage};
 use crate::automatic::Automatic;
 use crate::error::{ShardsError, TopologyError};
+use crate::events::UNKNOWN_AMOUNT;
 use crate::names::{ClusterRef, Name};
 use crate::options::ClusterSettings;
 
@@ -93,7 +94,7 @@ pub struct Handover {
 /// Acknowledged writes that a shard's master no longer has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Loss {
-    /// How many, at least.
+    /// How many, at least; 0 if that is not known.
     pub count: u64,
     /// What is counted: `writes`, `bytes` or `keys`.
     pub unit: String,
@@ -119,7 +120,10 @@ impl Loss {
 
     /// Such as "at least 12 writes".
     pub fn amount(&self) -> String {
-        format!("at least {} {}", self.count, self.unit)
+        match self.count {
+            0 => UNKNOWN_AMOUNT.to_owned(),
+            count => format!("at least {count} {}", self.unit),
+        }
     }
 }
 
@@ -127,6 +131,25 @@ impl Shard {
     /// The node that accepts writes.
     pub fn master(&self) -> Option<&Node> {
         self.nodes.iter().find(|node| node.role == Role::Master)
+    }
+
+    /// The master that clients are told: the old one, until its successor has taken over.
+    pub fn announced_master(&self) -> Option<&Node> {
+        let master = self.master()?;
+        let replaced = self.replaced.as_ref().filter(|_| master.is_appointed());
+        self.nodes
+            .iter()
+            .find(|it| Some(&it.id) == replaced)
+            .or(Some(master))
+    }
+
+    /// How many replicas serve reads, and have followed its master since that took over.
+    fn following(&self) -> u32 {
+        let following = self
+            .nodes
+            .iter()
+            .filter(|it| it.serves_reads() && it.synced_at >= self.forks.newest());
+        following.count().try_into().unwrap_or(u32::MAX)
     }
 
     /// The nodes that readers are sent to: the replicas that serve reads, or else the master.
@@ -137,7 +160,7 @@ impl Shard {
             .filter(|node| node.serves_reads())
             .collect();
         match replicas.is_empty() {
-            true => Vec::from_iter(self.master()),
+            true => Vec::from_iter(self.announced_master()),
             false => replicas,
         }
     }
@@ -182,7 +205,8 @@ pub struct Cluster {
     /// Its settings for TLS, sealed with the cluster key, in base64; none for connections in clear.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed_tls: Option<Arc<str>>,
-    /// The `min-replicas-to-write` that the master of a replica set gets; none while Portolan leaves that alone.
+    /// The `min-replicas-to-write` that the master of a replica set gets, and those of a sharded cluster at most; none
+    /// while Portolan leaves that alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_replicas: Option<u32>,
     /// The sites of the services that follow it, the best first. A failover prefers them to the home site.
@@ -216,13 +240,25 @@ impl Cluster {
         let ClusterSettings {
             home_site,
             replica_max_lag,
+            min_replicas_to_write,
             ..
         } = &self.settings;
         !self.mode.is_sharded()
             || self.sealed_tls.is_some()
             || home_site.is_some()
             || replica_max_lag.is_some()
+            || min_replicas_to_write.is_some()
             || self.nodes().any(|(_, node)| !node.placement.is_empty())
+    }
+
+    /// The `min-replicas-to-write` that the master of a shard gets.
+    pub fn required_replicas(&self, index: usize) -> Option<u32> {
+        match self.mode {
+            ClusterMode::Sharded => self
+                .min_replicas
+                .map(|it| it.min(self.shards[index].following())),
+            ClusterMode::ReplicaSet => self.min_replicas,
+        }
     }
 
     /// An error for a replica set.

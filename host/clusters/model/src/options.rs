@@ -149,7 +149,7 @@ pub struct ClusterSettings {
     /// The name by which clients know a replica set at the Sentinel port, if it is not that of the cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sentinel_name: Option<String>,
-    /// Lets Portolan set `min-replicas-to-write` up to this number in a replica set of Redis or Valkey, so that a
+    /// Lets Portolan set `min-replicas-to-write` up to this number at masters of Redis or Valkey, so that a
     /// master that is cut off stops taking writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_replicas_to_write: Option<u32>,

@@ -94,8 +94,32 @@ impl Shard {
     }
 }
 
-/// One sentence for each shard whose master and replicas are all in one place.
+/// One sentence for each shard whose nodes are all in one place, and for a site that would go on alone.
 pub fn warnings(cluster: &Cluster) -> impl Iterator<Item = String> {
+    in_one_place(cluster).chain(self_sufficient_site(cluster))
+}
+
+/// Masters of Redis and Valkey take writes for as long as they reach most of the masters.
+fn self_sufficient_site(cluster: &Cluster) -> Option<String> {
+    if !cluster.uses_gossip() || cluster.settings.min_replicas_to_write > Some(0) {
+        return None;
+    }
+    let serving = || cluster.shards.iter().filter(|it| !it.slots.is_empty());
+    let led_from = |site| serving().filter(move |it| it.master().is_some_and(|it| it.is_at(site)));
+    let sites: BTreeSet<&str> = serving().filter_map(Shard::master_site).collect();
+    let site = sites
+        .into_iter()
+        .find(|site| 2 * led_from(site).count() > serving().count())?;
+    let can_be_replaced = led_from(site).any(|shard| shard.nodes.iter().any(|it| !it.is_at(site)));
+    can_be_replaced.then(|| {
+        format!(
+            "the site {site} has the majority of the masters, so if it is cut off they go on taking writes that are \
+             lost afterwards: spread the masters, or set `min_replicas_to_write`"
+        )
+    })
+}
+
+fn in_one_place(cluster: &Cluster) -> impl Iterator<Item = String> {
     cluster.shards.iter().enumerate().filter_map(|(index, shard)| {
         let [first, _, ..] = &shard.nodes[..] else {
             return None;

@@ -6,6 +6,7 @@
 //! * `forecast` has `decide` answer what the rounds would do if a site were lost.
 //! * `exit_watchers` notice between rounds that a master has ended.
 //! * `migrate`, `rebalance` and `removed` run beside the rounds.
+//! * `rehearsals` run on every voter, whether it leads or not.
 
 mod decide;
 mod exit_watchers;
@@ -15,6 +16,7 @@ mod migrate;
 mod observe;
 mod readings;
 mod rebalance;
+mod rehearsals;
 mod removed;
 mod repairs;
 mod round;
@@ -37,7 +39,7 @@ pub(crate) use self::health::DataReading;
 use self::migrate::Migrator;
 #[cfg(test)]
 pub(crate) use self::readings::Readings;
-pub(crate) use self::readings::{master_sequence, stored_readings, unchecked};
+pub(crate) use self::readings::{stored_readings, unchecked};
 use self::round::Rounds;
 use crate::keys;
 use crate::model::Cluster;
@@ -70,8 +72,12 @@ impl Controller {
     /// `shutdown`.
     pub async fn run(self, member: Member, shutdown: CancellationToken) {
         votes::answer(&member, &self.shards);
+        self.shards.answer_with_reports(&member);
         let work = |term, worker| self.clone().lead(member.clone(), term, worker);
-        member.while_leading("clusters", shutdown, work).await;
+        tokio::join!(
+            shutdown.run_until_cancelled(Box::pin(rehearsals::run(&member, &self.shards))),
+            member.while_leading("clusters", shutdown.clone(), work),
+        );
     }
 
     async fn lead(self, member: Member, term: CancellationToken, worker: Worker) {

@@ -55,7 +55,7 @@ pub use policy::{NoPolicies, Policies, PolicyFailure};
 pub use portolan_cluster_model::sealed::SEALED;
 pub use portolan_engine::TlsSettings;
 pub use portolan_sandbox::migration::{Budget, Trigger};
-pub use service::{ClusterAtSites, HandoverReport, NodeDetails};
+pub use service::{ClusterAtSites, HandoverReport, InstanceReport, NodeDetails};
 pub use service::{
     ClusterStatus, FailoverRequest, ImportRequest, JobAction, MigrationRequest, NewCluster,
     NewNodes, SentinelSource,

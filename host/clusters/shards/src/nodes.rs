@@ -3,6 +3,7 @@
 mod desired;
 mod identity;
 mod push;
+mod rehearsal;
 mod reserved;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,14 +11,16 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use portolan_engine::{
-    ClusterMode, Engine, Engines, FailoverSettings, NodeAccess, NodeError, NodeId, Peer, SlotRange,
-    Transfer, check_identity,
+    ClusterMode, ClusterState, Engine, Engines, FailoverSettings, NodeAccess, NodeError, NodeId,
+    Peer, SlotRange, Transfer, check_identity,
 };
 use tokio::time::timeout;
 
 pub(crate) use self::desired::DesiredTopology;
 pub use self::push::PushReport;
 pub(crate) use self::push::Unreached;
+pub(crate) use self::rehearsal::Blocker;
+use self::rehearsal::Blockers;
 use self::reserved::ReservedNodes;
 use crate::error::ShardsError;
 use crate::migration::Job;
@@ -42,6 +45,9 @@ pub(crate) struct Nodes {
     pub(crate) options: Arc<ShardsOptions>,
     pub(crate) last_answers: LastAnswers,
     pub(crate) reserved: ReservedNodes,
+    pub(crate) blockers: Blockers,
+    /// Held during the pause between two looks at a master that has ended. Many of those share one rate.
+    pub(crate) pace: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Nodes {
@@ -53,6 +59,8 @@ impl Nodes {
             options: Arc::new(options),
             last_answers: LastAnswers::default(),
             reserved: ReservedNodes::default(),
+            blockers: Blockers::default(),
+            pace: Arc::default(),
         }
     }
 
@@ -131,7 +139,13 @@ impl Nodes {
         match cluster.mode {
             ClusterMode::Sharded => identity::check_identity(node, seen),
             ClusterMode::ReplicaSet => {
-                seen.and_then(|probe| check_identity(&node.id, &probe).map(|()| probe))
+                let mut probe = seen?;
+                check_identity(&node.id, &probe)?;
+                if probe.cluster_state != ClusterState::Outside {
+                    // Its data directory may have moved.
+                    probe.id = Some(node.id.clone());
+                }
+                Ok(probe)
             }
         }
     }

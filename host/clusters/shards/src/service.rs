@@ -14,6 +14,7 @@ mod namespaces;
 mod node_details;
 mod plans;
 mod replica_sets;
+mod sentinel;
 mod settings;
 mod sites;
 mod status;
@@ -27,6 +28,7 @@ pub use import::ImportRequest;
 pub use migrations::{JobAction, MigrationRequest};
 pub use node_details::NodeDetails;
 pub use replica_sets::SentinelSource;
+pub use sentinel::InstanceReport;
 pub use sites::ClusterAtSites;
 pub use status::ClusterStatus;
 

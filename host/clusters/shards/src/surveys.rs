@@ -1,4 +1,5 @@
-//! The last answers of the nodes of clusters with sites. The leader's rounds keep them, so that a forecast asks nobody.
+//! The last answers of the nodes of clusters with sites, and of replica sets. The leader's rounds keep them, so that
+//! forecasts and the Sentinel port ask no node.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use crate::control::DataReading;
 use crate::model::Cluster;
 use crate::names::ClusterRef;
 use crate::probed::ProbeResult;
+use crate::service::InstanceReport;
 use crate::survey::Survey;
 
 /// What the nodes of a cluster have said at one time.
@@ -66,18 +68,53 @@ impl NodeAnswers {
 
 /// The answers in the last round of each cluster. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct LastAnswers(Arc<Mutex<HashMap<ClusterRef, Arc<NodeAnswers>>>>);
+pub(crate) struct LastAnswers {
+    surveys: Arc<Mutex<HashMap<ClusterRef, Arc<NodeAnswers>>>>,
+    instances: Arc<Mutex<HashMap<ClusterRef, HashMap<NodeId, InstanceReport>>>>,
+}
 
 impl LastAnswers {
     pub(crate) fn get(&self, cluster_ref: &ClusterRef) -> Option<Arc<NodeAnswers>> {
-        self.0.lock().get(cluster_ref).cloned()
+        self.surveys.lock().get(cluster_ref).cloned()
     }
 
-    pub(crate) fn keep(&self, cluster_ref: &ClusterRef, answers: NodeAnswers) {
-        self.0.lock().insert(cluster_ref.clone(), Arc::new(answers));
+    pub(crate) fn keep(&self, cluster_ref: &ClusterRef, answers: Option<NodeAnswers>) {
+        match answers {
+            Some(answers) => self
+                .surveys
+                .lock()
+                .insert(cluster_ref.clone(), Arc::new(answers)),
+            None => self.surveys.lock().remove(cluster_ref),
+        };
+    }
+
+    /// The reports of the nodes of all replica sets.
+    pub(crate) fn instances(&self) -> HashMap<NodeId, InstanceReport> {
+        let all = self.instances.lock();
+        all.values()
+            .flatten()
+            .map(|(id, report)| (id.clone(), *report))
+            .collect()
+    }
+
+    /// A node that has not answered keeps its last report.
+    pub(crate) fn keep_instances(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+        seen: &[ProbeResult],
+    ) {
+        let mut all = self.instances.lock();
+        let known = all.entry(cluster_ref.clone()).or_default();
+        let reports = cluster.nodes().zip(seen).filter_map(|((_, node), seen)| {
+            let report = seen.as_ref().ok().map(InstanceReport::from);
+            Some((node.id.clone(), report.or(known.get(&node.id).copied())?))
+        });
+        *known = reports.collect();
     }
 
     pub(crate) fn forget(&self, cluster_ref: &ClusterRef) {
-        self.0.lock().remove(cluster_ref);
+        self.keep(cluster_ref, None);
+        self.instances.lock().remove(cluster_ref);
     }
 }

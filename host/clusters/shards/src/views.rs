@@ -125,6 +125,9 @@ pub struct NodeView {
     /// Why clients are not sent to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
+    /// What would keep it from taking part in a failover, with the remedy, if its state was requested.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failover_blockers: Vec<String>,
     /// Its current state, if that was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<NodeStatus>,
@@ -363,6 +366,7 @@ impl NodeView {
             priority: node.placement.priority,
             drained: node.is_drained,
             outage: node.outage,
+            failover_blockers: vec![],
             status: None,
         })
     }

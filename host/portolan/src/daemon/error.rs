@@ -61,6 +61,9 @@ pub enum DaemonError {
     /// The secret of the contract `/v1` cannot be read.
     #[error(transparent)]
     Secret(#[from] SecretError),
+    /// The password of the Sentinel port cannot be read.
+    #[error(transparent)]
+    SentinelPassword(#[from] portolan_sentinel::PasswordFileError),
     /// The DNS server did not start.
     #[error(transparent)]
     Nameserver(#[from] portolan_nameserver::StartError),

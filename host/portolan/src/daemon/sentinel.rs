@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use portolan_api::{ApiState, Certificates};
-use portolan_sentinel::{Follower, PortSecurity, SentinelOptions, SentinelServer, advertise, bind};
+use portolan_sentinel::{
+    ClearText, Follower, PortSecurity, SentinelOptions, SentinelServer, advertise, bind,
+};
 use portolan_shards::ShardsOptions;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -64,12 +66,17 @@ impl SentinelPort {
         self.options.max_connections = max_connections;
         let security = PortSecurity {
             is_open: self.is_open,
+            clear_text: ClearText::read(&self.options)?,
             access: Arc::clone(&state.access),
             certificates: self.certificates,
             handshakes: self.handshakes,
         };
         let server = SentinelServer::new(member.clone(), &self.options, security, &state.registry)?;
-        let follower = Follower::new(Arc::clone(&server), self.defaults);
+        let follower = Follower::new(
+            Arc::clone(&server),
+            Arc::clone(&state.shards),
+            self.defaults,
+        );
         parts.spawn(until(stop.clone(), follower.run()));
         parts.spawn_on(until(stop.clone(), server.serve(listener)), &runtime.handle);
         tracing::info!(%listen, max_connections, "answering sentinel clients");

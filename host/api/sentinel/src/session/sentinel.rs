@@ -1,6 +1,6 @@
 //! The subcommands of `SENTINEL`.
 //!
-//! Without the quorum, each gives the reply that sends its clients on to the next sentinel. For `MASTERS` that is an
+//! For a master that it cannot vouch for without the quorum, each gives the reply that sends its clients on to the next sentinel. For `MASTERS` that is an
 //! empty list, since valkey-py gives up at an error; for `MASTER` it is an error, since node-redis stays with a sentinel
 //! that answers.
 
@@ -36,20 +36,25 @@ pub(super) fn execute(
     reply: &mut Reply,
 ) -> Result<(), String> {
     let index = server.directory.index();
+    let has_quorum = server.directory.has_quorum();
     let find = |name| -> Result<(&str, &ReplicaSet, &Sentinels), &str> {
         let index = index.as_ref().ok_or(NO_QUORUM)?;
-        let (name, set) = index.find(name, who).ok_or(NO_SUCH_MASTER)?;
+        let (name, set) = index.find(name, who).ok_or(if has_quorum {
+            NO_SUCH_MASTER
+        } else {
+            NO_QUORUM
+        })?;
         Ok((name, set, &index.sentinels))
     };
     match (subcommand, arguments) {
-        ("masters", []) => index.unwrap_or_default().write_masters(who, reply),
-        ("get-master-addr-by-name", [name]) => {
+        ("masters" | "primaries", []) => index.unwrap_or_default().write_masters(who, reply),
+        ("get-master-addr-by-name" | "get-primary-addr-by-name", [name]) => {
             match find(name).ok().and_then(|(_, set, _)| set.master_addr()) {
                 Some(addr) => reply.strings(&[addr.host(), &addr.port().to_string()]),
                 None => reply.null_array(),
             };
         }
-        ("master", [name]) => {
+        ("master" | "primary", [name]) => {
             let (name, set, sentinels) = find(name)?;
             set.master_addr().ok_or(STRANGER)?;
             fields::master(reply, name, set, sentinels);
@@ -58,7 +63,7 @@ pub(super) fn execute(
             let (_, set, _) = find(name)?;
             reply.array(set.replicas.len());
             for replica in &set.replicas {
-                fields::replica(reply, set, replica);
+                fields::replica(reply, set, replica, server.directory.offset(&replica.id));
             }
         }
         ("sentinels", [name]) => {
@@ -68,6 +73,7 @@ pub(super) fn execute(
                 fields::sentinel(reply, set, other);
             }
         }
+        ("ckquorum", [_]) if !has_quorum => return Err(NO_QUORUM.into()),
         ("ckquorum", [name]) => {
             let (_, _, sentinels) = find(name)?;
             let usable = 1 + sentinels.others.values().filter(|it| it.is_up).count();
@@ -97,10 +103,15 @@ fn refusal(subcommand: &str) -> String {
         "config" => "use `portolan config show`",
         "info-cache" => "use `portolan cluster show`",
         "flushconfig" => "every change is on disk already",
-        "is-master-down-by-addr" => "members do not vote with Sentinels",
+        "is-master-down-by-addr" | "is-primary-down-by-addr" => {
+            "members do not vote with Sentinels"
+        }
         "masters"
         | "get-master-addr-by-name"
         | "master"
+        | "primaries"
+        | "get-primary-addr-by-name"
+        | "primary"
         | "replicas"
         | "slaves"
         | "sentinels"

@@ -79,7 +79,7 @@ pub struct Changes {
     #[arg(long, value_name = "NAME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     sentinel_name: Option<String>,
-    /// The master of a Redis or Valkey replica set refuses writes while fewer replicas follow it
+    /// A master of Redis or Valkey refuses writes while fewer replicas follow it
     #[arg(long, value_name = "N")]
     #[serde(skip_serializing_if = "Option::is_none")]
     min_replicas_to_write: Option<u32>,

@@ -17,6 +17,8 @@ use crate::tls::{NodeTls, explain, protocol_error, speaks_tls};
 const GREETING_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long a server may take to show that it speaks TLS.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a machine may take to accept a connection.
+const ACCEPT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How much of a line is read, in bytes.
 const MAX_LINE: u64 = 1_024;
 
@@ -102,6 +104,11 @@ pub(crate) async fn has_ended(addr: &NodeAddr) -> bool {
         Ok(Err(error)) => error.kind() == io::ErrorKind::ConnectionRefused,
         Ok(Ok(_)) | Err(_) => false,
     }
+}
+
+/// Whether an address accepts no connection: its server has ended, or its machine is gone.
+pub(crate) async fn is_silent(addr: &NodeAddr) -> bool {
+    !matches!(timeout(ACCEPT_TIMEOUT, dial(addr)).await, Ok(Ok(_)))
 }
 
 /// Returns when a server closes an idle connection, or does not accept one. Whatever it says unasked is the reason

@@ -11,6 +11,11 @@ use crate::node::{NodeAccess, NodeError};
 const PREFIX: &str = "held-by-portolan:";
 const SETTING: &str = "masterauth";
 
+/// The operator's part of a `masterauth`.
+pub(crate) fn own_password(password: &str) -> &str {
+    password.strip_prefix(PREFIX).unwrap_or(password)
+}
+
 impl Redis {
     pub(super) async fn is_held(&self, node: &NodeAccess) -> Result<bool, NodeError> {
         let password = self.master_password(node).await?;

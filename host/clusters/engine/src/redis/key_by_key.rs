@@ -3,7 +3,8 @@
 //! others. `MIGRATE` moves the keys. At last the target and then the source learn the slot's new owner.
 //!
 //! Every step can be repeated, so a migration can continue from wherever it stopped. If both have a key, the
-//! source's copy counts: as long as the source has one, it answers for it.
+//! source's copy counts: as long as the source has one, it answers for it. [`open_slots`](super::open_slots) sees to
+//! it that this holds for a successor of the source, too.
 
 use std::time::Duration;
 
@@ -22,14 +23,14 @@ use crate::slots::{SlotRange, SlotSet};
 pub(super) const SLICE: Duration = Duration::from_millis(300);
 /// How many keys one command moves. Both servers do nothing else meanwhile.
 const KEYS_AT_ONCE: usize = 100;
-/// Up to this many keys move together whatever their size: asking for the size would take longer.
-const FEW_KEYS: usize = 10;
 /// How many bytes one command moves, if it moves more than one key.
 const BYTES_AT_ONCE: u64 = 4 << 20;
-/// How long the two servers may be silent to each other while keys move. A target that receives a huge key
-/// says nothing until it has all of it.
-const SILENCE_MS: u64 = 20_000;
-
+/// How long the target may be silent while keys move, at least and at most. The source serves nobody meanwhile. A target
+/// that receives a huge key says nothing until it has all of it, so it gets more time for more bytes.
+const SILENCE_MS: (u64, u64) = (1_500, 20_000);
+const BYTES_PER_MS: u64 = 8 << 10;
+/// The error of a target that has one of the keys already.
+const BUSY_KEY: &str = "BUSYKEY";
 /// Part of the error of a source that is to give up a slot and still has keys of it.
 const HAS_KEYS: &str = "still hold keys";
 
@@ -163,19 +164,23 @@ impl Redis {
         mut keys: Vec<Vec<u8>>,
     ) -> Result<u64, NodeError> {
         let source = &transfer.source;
-        if keys.len() > FEW_KEYS {
-            let size = |key: &Vec<u8>| {
-                let mut size = Cmd::new();
-                size.arg("MEMORY").arg("USAGE").arg(key);
-                size
-            };
-            // None for a key that has expired or was deleted meanwhile.
-            let sizes: Vec<Option<u64>> = self
-                .links
-                .within(source, database, keys.iter().map(size))
-                .await?;
-            keys.truncate(batch_size(&sizes));
-        }
+        let size = |key: &Vec<u8>| {
+            let mut size = Cmd::new();
+            size.arg("MEMORY").arg("USAGE").arg(key);
+            size
+        };
+        // None for a key that has expired or was deleted meanwhile.
+        let sizes: Vec<Option<u64>> = match self
+            .links
+            .within(source, database, keys.iter().map(size))
+            .await
+        {
+            // A user who may not ask moves one key at a time, as if each were huge.
+            Err(NodeError::Refused(_)) => vec![Some(u64::MAX)],
+            sizes => sizes?,
+        };
+        keys.truncate(batch_size(&sizes));
+        let bytes: u64 = sizes.iter().take(keys.len()).flatten().sum();
         let mut migrate = Cmd::new();
         migrate
             .arg("MIGRATE")
@@ -183,8 +188,7 @@ impl Redis {
             .arg(transfer.target.addr.port())
             .arg("")
             .arg(database)
-            .arg(SILENCE_MS)
-            .arg("REPLACE");
+            .arg((SILENCE_MS.0 + bytes / BYTES_PER_MS).min(SILENCE_MS.1));
         match (&transfer.target.username, &transfer.target.password) {
             (Some(username), Some(password)) => {
                 migrate.arg("AUTH2").arg(username).arg(password.as_str());
@@ -194,8 +198,20 @@ impl Redis {
             }
             (_, None) => {}
         }
-        migrate.arg("KEYS").arg(&keys);
-        let _: (Value,) = self.slow_links.within(source, database, [migrate]).await?;
+        let send = async |options: &[&str]| {
+            let mut migrate = migrate.clone();
+            migrate.arg(options).arg("KEYS").arg(&keys);
+            self.slow_links
+                .within::<(Value,)>(source, database, [migrate])
+                .await
+        };
+        // What the source sends before it times out may arrive much later, and must not replace anything then.
+        match send(&[]).await {
+            Err(NodeError::Refused(reason)) if reason.contains(BUSY_KEY) => {
+                send(&["REPLACE"]).await?
+            }
+            sent => sent?,
+        };
         Ok(keys.len() as u64)
     }
 

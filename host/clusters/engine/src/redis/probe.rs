@@ -33,6 +33,9 @@ impl Redis {
     ) -> Result<Probe, NodeError> {
         probe.process = field(info, "run_id").map(str::to_owned);
         probe.lineage = lineage(info);
+        probe.last_write = self.last_writes.note(&node.addr, &probe);
+        probe.is_withholding =
+            info.contains("state=wait_bgsave") && self.is_withholding(node).await?;
         let may_be_replica =
             probe.role == Role::Slave || probe.cluster_state == ClusterState::Outside;
         probe.is_held = may_be_replica && !probe.is_linked && self.is_held(node).await?;
@@ -81,6 +84,17 @@ fn limit_error(info: &str) -> Option<WriteRefusal> {
     })
 }
 
+/// The size of the append-only file, as it would be after a restart.
+fn log_bytes(info: &str) -> Option<u64> {
+    /// A server counts the empty snapshot with which its first file begins only after a restart, so it never counts here.
+    const EMPTY_SNAPSHOT: u64 = 128;
+    let bytes = |name| number::<u64>(info, name);
+    let empty = bytes("aof_base_size").filter(|it| *it <= EMPTY_SNAPSHOT);
+    let size = bytes("aof_current_size")? + bytes("aof_buffer_length").unwrap_or(0);
+    (field(info, "aof_rewrite_in_progress") == Some("0"))
+        .then(|| size.saturating_sub(empty.unwrap_or(0)))
+}
+
 fn lineage(info: &str) -> Option<Lineage> {
     // The first offset that is not the parent's; -1 without a parent.
     let own = number::<u64>(info, "second_repl_offset");
@@ -91,8 +105,7 @@ fn lineage(info: &str) -> Option<Lineage> {
         keys: keyspace(info, ":keys="),
         expiring: keyspace(info, ",expires="),
         is_logged: field(info, "aof_enabled") == Some("1"),
-        log_bytes: number(info, "aof_current_size")
-            .filter(|_| field(info, "aof_rewrite_in_progress") == Some("0")),
+        log_bytes: log_bytes(info),
         unsaved: number(info, "rdb_changes_since_last_save").unwrap_or(0),
     })
 }

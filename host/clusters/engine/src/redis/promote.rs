@@ -9,13 +9,14 @@
 
 use std::time::Duration;
 
+use redis::{Cmd, Pipeline, Value};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::turns::Turn;
 use super::view::GossipView;
-use super::{Redis, stranger};
+use super::{REPLICATES_OPEN_SLOTS, Redis, stranger};
 use crate::engine::Engine;
-use crate::info::field;
+use crate::link::command;
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{NodeAccess, NodeError, Probe};
 use crate::topology::{Pushed, Role};
@@ -41,8 +42,19 @@ enum OldMaster {
     Itself,
     /// Another server.
     Another,
+    /// One that loads its data or is stuck in a script. It still answers the other nodes.
+    Stuck,
     /// None, or one that does not say who it is.
     Silent,
+}
+
+/// A replica that is about to take over.
+struct Successor {
+    view: GossipView,
+    /// Whether it should try an election first.
+    tries_election: bool,
+    /// Whether it has to be told which slots are half moved.
+    forgets_open_slots: bool,
 }
 
 impl Redis {
@@ -75,7 +87,8 @@ impl Redis {
                 )))
             }
             // Waiting for a master that hangs takes long enough for the nodes to elect another replica.
-            OldMaster::Silent | OldMaster::Another => {
+            OldMaster::Stuck if !is_decided => Err(replaced_by(addr)),
+            OldMaster::Silent | OldMaster::Stuck | OldMaster::Another => {
                 let now = self.view(node).await?;
                 let heir = old
                     .slots
@@ -97,6 +110,7 @@ impl Redis {
         match timeout(PING, answer).await {
             Ok(Ok(answer)) if answer == id.as_str() => OldMaster::Itself,
             Ok(Ok(_)) => OldMaster::Another,
+            Ok(Err(error)) if error.is_stuck() => OldMaster::Stuck,
             Ok(Err(error)) if matches!(stranger(error.clone()), NodeError::Stranger(_)) => {
                 OldMaster::Another
             }
@@ -118,15 +132,18 @@ impl Redis {
     }
 
     /// Pauses a master, and has its replica take over with all writes. `stall` gets the length of the pause.
-    /// Unless the shard `may_import` slots, no election is tried: clients would wait until most masters have saved a vote.
+    /// Unless the shard `may_migrate` slots, no election is tried: clients would wait until most masters have saved a vote.
     pub(super) async fn switch_in_turn(
         &self,
         node: &NodeAccess,
         old: &NodeAccess,
-        may_import: bool,
+        may_migrate: bool,
         stall: &mut Option<Duration>,
     ) -> Result<Pushed, NodeError> {
-        let (view, tries_election) = self.prepare_takeover(node).await?;
+        let mut successor = self.prepare_takeover(node).await?;
+        successor.tries_election &= may_migrate;
+        successor.forgets_open_slots &= may_migrate;
+        let view = &successor.view;
         let id = &view.me().id;
         let cluster = view.entries.iter().map(|it| &it.id).min().unwrap_or(id);
         let _alone = self.turns.take(Turn::Replica, id).await;
@@ -140,7 +157,7 @@ impl Redis {
                 // This user may not pause clients. The master does that by itself for an election.
                 Err(NodeError::Refused(_)) => {
                     let _epoch = self.turns.take(Turn::Epoch, cluster).await;
-                    return self.fail_over(node, &[], HAND_OVER).await;
+                    return self.fail_over(node, &[], vec![], HAND_OVER).await;
                 }
                 paused => paused?,
             }
@@ -160,9 +177,7 @@ impl Redis {
                 let _ = self.resume(old).await;
             }
             let turns = (pause, epoch?);
-            let seized = self
-                .seize(node, &view, tries_election && may_import)
-                .await?;
+            let seized = self.seize(node, &successor).await?;
             drop(turns);
             if self.has_role_within(old, Role::Slave, HAND_OVER).await == Ok(true) {
                 let _ = self.resume(old).await;
@@ -195,32 +210,23 @@ impl Redis {
 
     /// Makes a replica the master under a new epoch, with or without anybody's consent.
     pub(super) async fn force_failover(&self, node: &NodeAccess) -> Result<Pushed, NodeError> {
-        let (before, tries_election) = self.prepare_takeover(node).await?;
-        self.seize(node, &before, tries_election).await
+        self.seize(node, &self.prepare_takeover(node).await?).await
     }
 
-    /// The view of a replica, and whether it should try an election first.
-    async fn prepare_takeover(&self, node: &NodeAccess) -> Result<(GossipView, bool), NodeError> {
-        let server = self.ask::<String>(node, &["INFO", "server"]);
-        let (server, view) = tokio::try_join!(server, self.view(node))?;
-        let major = field(&server, "valkey_version")
-            .and_then(|it| it.split('.').next()?.parse::<u32>().ok());
-        let masters = view
-            .entries
-            .iter()
-            .filter(|it| !it.slots.is_empty())
-            .count();
-        Ok((view, major >= Some(9) && masters > 1))
+    async fn prepare_takeover(&self, node: &NodeAccess) -> Result<Successor, NodeError> {
+        let (valkey, view) = tokio::try_join!(self.valkey_release(node), self.view(node))?;
+        let masters = view.entries.iter().filter(|it| !it.slots.is_empty());
+        Ok(Successor {
+            tries_election: valkey >= Some(9) && masters.count() > 1,
+            forgets_open_slots: valkey < Some(REPLICATES_OPEN_SLOTS),
+            view,
+        })
     }
 
-    async fn seize(
-        &self,
-        node: &NodeAccess,
-        before: &GossipView,
-        tries_election: bool,
-    ) -> Result<Pushed, NodeError> {
-        if tries_election {
-            if let elected @ Ok(_) = self.fail_over(node, &["FORCE"], VOTE).await {
+    async fn seize(&self, node: &NodeAccess, successor: &Successor) -> Result<Pushed, NodeError> {
+        let before = &successor.view;
+        if successor.tries_election {
+            if let elected @ Ok(_) = self.fail_over(node, &["FORCE"], vec![], VOTE).await {
                 return elected;
             }
             let now = self.view(node).await?;
@@ -233,19 +239,31 @@ impl Redis {
                 return Err(replaced_by(addr));
             }
         }
-        self.fail_over(node, &["TAKEOVER"], TAKE_OVER).await
+        let marks = match successor.forgets_open_slots {
+            true => self.marks_for(node, before).await,
+            false => vec![],
+        };
+        self.fail_over(node, &["TAKEOVER"], marks, TAKE_OVER).await
     }
 
-    /// Sends `CLUSTER FAILOVER`, and waits until the node is the master.
+    /// Sends `CLUSTER FAILOVER`, and waits until the node is the master. `marks` follow in the same request, so no client
+    /// comes between.
     async fn fail_over(
         &self,
         node: &NodeAccess,
         how: &[&str],
+        marks: Vec<Cmd>,
         time: Duration,
     ) -> Result<Pushed, NodeError> {
-        let words = [&["CLUSTER", "FAILOVER"], how].concat();
+        let mut commands = Pipeline::new();
+        commands
+            .add_command(command(&["CLUSTER", "FAILOVER"]))
+            .arg(how);
+        for mark in marks {
+            commands.add_command(mark);
+        }
         // It refuses if it has become the master just now.
-        let executed = self.execute(node, &words).await;
+        let executed = self.links.ask_all::<Value>(node, &commands).await;
         if self.has_role_within(node, Role::Master, time).await? {
             return Ok(Pushed::Changed);
         }

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::promote::PING;
 use super::view::GossipView;
 use super::{LOOK_AGAIN, Redis};
+use crate::failover::require_replicas;
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::SlotSet;
@@ -54,6 +55,12 @@ impl Redis {
             view = self.view_of(node, id).await?;
         }
         let met = self.meet(node, &view, topology).await?;
+        let followed = self.follow_sources(node, &view, topology).await?;
+        if let Some(count) = topology.min_replicas {
+            self.links
+                .ask_all::<redis::Value>(node, &require_replicas(count))
+                .await?;
+        }
         let placed = match (&member.master, view.me().role) {
             (Some(master), _) => self.follow(node, id, master, topology).await?,
             (None, Role::Slave) if is_own(topology, id, &view) => {
@@ -71,11 +78,13 @@ impl Redis {
         if force {
             self.serves_clients(node).await?;
         }
-        Ok(if [met, placed, forgot].contains(&Pushed::Changed) {
-            Pushed::Changed
-        } else {
-            Pushed::Unchanged
-        })
+        Ok(
+            if [met, followed, placed, forgot].contains(&Pushed::Changed) {
+                Pushed::Changed
+            } else {
+                Pushed::Unchanged
+            },
+        )
     }
 
     /// The view of a node, which must have this id.

@@ -4,8 +4,8 @@
 //! Portolan keeps a random *tag* and the version in settings that do not change what the server does: a word in the
 //! process title of Redis and Valkey, and two numbers that Kvrocks uses only to migrate slots.
 //!
-//! A node's id is its tag and a hash of its data directory's path. One that restarts without the tag, because nothing
-//! could rewrite its configuration, is known by the directory alone.
+//! A node's id is its tag and a hash of its data directory's path. The tag decides, since an operator may move the
+//! directory. One that restarts without the tag, because nothing could rewrite its configuration, is known by the directory.
 
 use std::collections::HashMap;
 
@@ -140,13 +140,12 @@ pub fn tagged_anew(probed: &NodeId) -> NodeId {
 
 /// Checks that a probe of a server outside cluster mode comes from the node `id`.
 pub fn check_identity(id: &NodeId, probe: &Probe) -> Result<(), NodeError> {
-    let difference = match &probe.id {
-        Some(theirs) if theirs.as_str()[TAG_DIGITS..] != id.as_str()[TAG_DIGITS..] => {
-            "a server with another data directory"
-        }
-        Some(theirs) if theirs == id || probe.cluster_state == ClusterState::Outside => {
-            return Ok(());
-        }
+    let (tag, directory) = id.as_str().split_at(TAG_DIGITS);
+    let theirs = probe.id.as_ref().map(NodeId::as_str).unwrap_or_default();
+    let difference = match probe.cluster_state {
+        ClusterState::Outside if theirs.ends_with(directory) => return Ok(()),
+        ClusterState::Outside => "a server with another data directory",
+        _ if theirs.starts_with(tag) => return Ok(()),
         _ => "a server with the tag of another node",
     };
     Err(NodeError::Stranger(format!(
@@ -197,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_its_directory_and_its_tag_if_it_has_one() {
+    fn a_node_is_known_by_its_tag_and_without_one_by_its_directory() {
         let probe = |dir, title| {
             let mark = read(&[("dir", dir), (TITLE, title)]);
             Probe {
@@ -214,6 +213,7 @@ mod tests {
         assert!(is_itself("/data", "{title}"));
         assert!(!is_itself("/data", "{title} portolan:4000000b:1"));
         assert!(!is_itself("/other", "{title}"));
-        assert!(!is_itself("/other", "{title} portolan:4000000a:1"));
+        assert!(is_itself("/other", "{title} portolan:4000000a:1"));
+        assert!(!is_itself("/other", "{title} portolan:4000000b:1"));
     }
 }

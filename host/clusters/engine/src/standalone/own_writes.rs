@@ -1,15 +1,9 @@
 //! Counts the writes that a Redis or Valkey master loses as it becomes a replica.
 
-use std::collections::HashSet;
-
 use super::Standalone;
-use crate::info::{command_calls, number};
-use crate::link::command;
-use crate::node::{ClusterState, NodeAccess, NodeError};
+use crate::engine::Engine;
+use crate::node::{ClusterState, NodeAccess, NodeError, SHORTEST_WRITE};
 use crate::topology::{ReplicaHistory, Role, StrayWrites};
-
-/// The length of `DEL k` in the replication stream. A ping is shorter.
-const SHORTEST_WRITE: u64 = 20;
 
 impl Standalone {
     /// How many writes a master has taken that its shard does not have, at most.
@@ -24,35 +18,25 @@ impl Standalone {
         if is_new || probe.role == Role::Slave {
             return Ok(None);
         }
-        let info: String = self.links().ask(node, &command(&["INFO", "all"])).await?;
-        // Without the list, any command may have written.
-        let writing = self
-            .links()
-            .ask::<HashSet<String>>(node, &command(&["ACL", "CAT", "write"]))
-            .await
-            .ok();
-        let calls = command_calls(&info, |name| {
-            writing.as_ref().is_none_or(|it| it.contains(name))
-        });
-        // The offset of a process that no replica has followed says nothing about the shard's history.
-        let was_followed = ["sync_full", "sync_partial_ok"]
-            .iter()
-            .any(|name| number::<u64>(&info, name) > Some(0));
+        let since_start = self.since_start(node).await?;
         let shared = match probe.cluster_state {
             ClusterState::At(version) => match history.forks.shared_since(version) {
-                Some(shared) => {
-                    Some(shared).filter(|_| was_followed && history.shared_up_to.is_none())
-                }
+                // The offset of a process that no replica has followed says nothing about the shard's history.
+                Some(shared) => Some(shared)
+                    .filter(|_| since_start.was_followed && history.shared_up_to.is_none()),
                 // It knew that it was a replica, and somebody else has promoted it.
                 None => probe
                     .lineage
-                    .and_then(|it| it.parent)
-                    .map(|(_, shared)| shared),
+                    .as_ref()
+                    .and_then(|it| Some(it.parent.as_ref()?.1)),
             },
             _ => None,
         };
-        let bytes = shared.and_then(|shared| probe.sequence.checked_sub(shared));
-        let writes = bytes.map_or(calls, |bytes| calls.min(bytes / SHORTEST_WRITE));
+        let calls = since_start.writes;
+        let writes = match shared.filter(|shared| *shared <= probe.sequence) {
+            Some(shared) => calls.min(probe.written().saturating_sub(shared) / SHORTEST_WRITE),
+            None => calls,
+        };
         Ok((writes > 0).then_some(StrayWrites {
             writes,
             // Without replicas, the offset stands still.

@@ -25,10 +25,23 @@ pub(super) struct Reading {
     pub(super) mark: Mark,
     /// What all kinds of servers report alike.
     pub(super) probe: Probe,
-    info: String,
+    pub(super) info: String,
 }
 
 pub(super) async fn read(
+    kind: EngineKind,
+    links: &NodeConnections,
+    node: &NodeAccess,
+) -> Result<Reading, NodeError> {
+    let reading = read_while_loading(kind, links, node).await?;
+    match field(&reading.info, "loading") {
+        Some("1") => Err(NodeError::Loading),
+        _ => Ok(reading),
+    }
+}
+
+/// The same, also of a Redis or Valkey node that loads its data.
+pub(super) async fn read_while_loading(
     kind: EngineKind,
     links: &NodeConnections,
     node: &NodeAccess,
@@ -48,7 +61,7 @@ pub(super) async fn read(
     };
     check_server(kind, &info)
         .map_err(|what| NodeError::Stranger(format!("the server at its address {what}")))?;
-    if field(&info, "loading") == Some("1") {
+    if kind == EngineKind::Kvrocks && field(&info, "loading") == Some("1") {
         return Err(NodeError::Loading);
     }
     let settings = answers
@@ -59,6 +72,7 @@ pub(super) async fn read(
     })?;
     let mut probe = info::probe(&info, &mark.id(), mark.state())?;
     probe.is_fenced = mark.is_paused;
+    probe.replicas = replicas(&info);
     match master(&info) {
         Some(HELD) => probe.is_held = true,
         Some(FENCED) => (probe.role, probe.is_fenced) = (Role::Master, true),
@@ -121,7 +135,7 @@ pub(super) fn check_server(kind: EngineKind, info: &str) -> Result<(), String> {
 }
 
 /// The replicas in `INFO replication`, whose lines are like `slave0:ip=10.0.0.2,port=6379,offset=5`.
-pub(super) fn replicas(info: &str) -> Vec<NodeAddr> {
+fn replicas(info: &str) -> Vec<NodeAddr> {
     let replicas = info.lines().filter_map(|line| {
         let (host, rest) = line.split_once(":ip=")?.1.split_once(",port=")?;
         NodeAddr::listed(&format!("{host}:{}", rest.split(',').next()?))

@@ -11,10 +11,11 @@ use tokio::time::sleep;
 
 use super::Standalone;
 use super::mark::{Mark, check_identity};
-use super::probe::{FENCED, HELD, Reading, read};
+use super::probe::{FENCED, HELD, Reading, read, read_while_loading};
 use crate::clusterx::{Applied, PushMode};
 use crate::engine::Engine;
-use crate::info::replication;
+use crate::failover::require_replicas;
+use crate::info::{field, replication};
 use crate::link::{NodeConnections, command};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{ClusterState, NodeAccess, NodeError, Probe};
@@ -26,9 +27,8 @@ const CLIENT_NAME: &str = "portolan-change";
 const ATTEMPTS: usize = 4;
 /// A fence lasts until Portolan lifts it. A pause needs an end, so it gets a year, in milliseconds.
 const PAUSE_MS: &str = "31536000000";
-/// After so many seconds without an acknowledgement, a replica does not count for `min-replicas-to-write`. Replicas
-/// acknowledge once a second.
-const MAX_LAG_S: &str = "2";
+/// The pause of a master that was restarted ends by itself, in case no leader comes to check it.
+const RESTART_PAUSE_MS: &str = "60000";
 const NO_ONE: [&str; 2] = ["NO", "ONE"];
 /// Part of Kvrocks' refusal to follow a node that it still lists as its replica.
 const OWN_REPLICA: &str = "your own replicas";
@@ -58,6 +58,40 @@ pub(super) enum Change<'a> {
 }
 
 impl Standalone {
+    /// See [`Engine::fence_restarted`]. It races the clients, so it takes as few round trips as it can.
+    pub(super) async fn pause_restarted(
+        &self,
+        node: &NodeAccess,
+        id: &NodeId,
+        process: Option<&str>,
+    ) -> Result<(), NodeError> {
+        let link = NodeConnections::single(CLIENT_NAME, node).await?;
+        let Reading {
+            mut mark,
+            probe,
+            info,
+        } = read_while_loading(self.kind(), &link, node).await?;
+        check_identity(id, &probe)?;
+        if field(&info, "run_id") == process || probe.role == Role::Slave {
+            return Ok(());
+        }
+        mark.is_paused = true;
+        let mut commands = Pipeline::new();
+        for command in [command(&["CLIENT", "PAUSE", RESTART_PAUSE_MS, "WRITE"])]
+            .into_iter()
+            .chain(mark.commands())
+        {
+            commands.add_command(command);
+        }
+        match link.ask_all::<Value>(node, &commands).await {
+            // Redis 6 takes the pause while it loads, but not the mark that has a push end it.
+            Err(NodeError::Refused(_)) if field(&info, "loading") == Some("1") => {
+                Err(NodeError::Loading)
+            }
+            answer => answer.map(drop),
+        }
+    }
+
     pub(super) async fn change(
         &self,
         node: &NodeAccess,
@@ -304,15 +338,12 @@ impl Session<'_> {
     }
 
     async fn require_replicas(&self, count: Option<u32>) -> Result<(), NodeError> {
-        let set = |name, value: &str| command(&["CONFIG", "SET", name, value]);
-        match count {
-            Some(count) => {
-                self.send([
-                    set("min-replicas-max-lag", MAX_LAG_S),
-                    set("min-replicas-to-write", &count.to_string()),
-                ])
+        match count.map(require_replicas) {
+            Some(commands) => self
+                .link
+                .ask_all::<Value>(self.node, &commands)
                 .await
-            }
+                .map(drop),
             None => Ok(()),
         }
     }

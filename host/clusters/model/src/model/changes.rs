@@ -7,7 +7,7 @@ use portolan_engine::{
     ClusterMode, EngineKind, NodeAddr, NodeId, Role, SLOTS, SlotSet, even_split,
 };
 
-use super::{Cluster, Handover, NewNode, Node, Shard};
+use super::{Cluster, Handover, NewNode, Node, Outage, Shard};
 use crate::error::ShardsError;
 use crate::options::ClusterSettings;
 
@@ -269,7 +269,7 @@ impl Cluster {
         id: &NodeId,
         sequence: Option<u64>,
     ) -> Result<(), ShardsError> {
-        let version = self.next_version();
+        let (version, is_sharded) = (self.next_version(), self.mode.is_sharded());
         let shard = self.shard_mut(index)?;
         if !shard.nodes.iter().any(|node| node.id == *id) {
             return Err(ShardsError::NotFound(format!("node {id} in shard {index}")));
@@ -278,7 +278,11 @@ impl Cluster {
             if node.id == *id {
                 node.role = Role::Master;
                 node.synced_at = version;
-                (node.shared_up_to, node.outage) = (None, None);
+                (node.shared_up_to, node.outage) = (None, (!is_sharded).then_some(Outage::Behind));
+                shard.replaced.take_if(|replaced| replaced == id);
+            } else if node.is_appointed() {
+                // It has not become the master, so the one before it is still the one that is replaced.
+                node.role = Role::Slave;
             } else if node.role == Role::Master {
                 node.role = Role::Slave;
                 (node.has_synced, node.strayed_at) = (false, 0);
@@ -292,9 +296,20 @@ impl Cluster {
             shard.forks.add(version, sequence);
         }
         // No replica follows the new master yet.
-        self.min_replicas = self.min_replicas.and(Some(0));
+        if !is_sharded {
+            self.min_replicas = self.min_replicas.and(Some(0));
+        }
         self.version = version;
         Ok(())
+    }
+
+    /// Records that a node which was chosen as a master has become one, so that clients are sent there.
+    pub fn confirm_master(&mut self, id: &NodeId) {
+        self.change_node(id, |node| {
+            if node.is_appointed() {
+                node.outage = None;
+            }
+        });
     }
 
     /// Records that the history of a former master is its own from `shared` on, whatever its sequence number is. In a
@@ -317,15 +332,14 @@ impl Cluster {
         });
     }
 
-    /// Has the master of a replica set require as many replicas as the operator allows, but no more than follow it. So
+    /// Has a master require as many replicas as the operator allows, but no more than follow it. So
     /// it stops taking writes only where it is cut off from the leader as well as from its replicas.
     pub fn fit_min_replicas(&mut self, index: usize) {
-        let shard = &self.shards[index];
-        let following = shard
-            .nodes
-            .iter()
-            .filter(|node| node.serves_reads() && node.synced_at >= shard.forks.newest());
-        let following = u32::try_from(following.count()).unwrap_or(u32::MAX);
+        let following = match self.mode {
+            // Its shards differ, so each gets its number with its topology.
+            ClusterMode::Sharded => u32::MAX,
+            ClusterMode::ReplicaSet => self.shards[index].following(),
+        };
         let allowed = self
             .settings
             .min_replicas_to_write
@@ -360,7 +374,10 @@ impl Cluster {
         }
         shard.is_switching = false;
         shard.replaced = None;
-        let master = shard.nodes[at].clone();
+        let master = &mut shard.nodes[at];
+        master.shared_up_to = None;
+        master.outage.take_if(|it| *it == Outage::Behind);
+        let master = master.clone();
         self.version += 1;
         Some(master)
     }

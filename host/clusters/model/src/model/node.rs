@@ -38,7 +38,8 @@ pub struct Node {
     /// The version of its topology, if it is higher than the cluster's: then it came from outside Portolan.
     #[serde(default)]
     pub version_ahead: Option<u64>,
-    /// Where its history left the shard's, if it was replaced as the master because it came back with less data.
+    /// Where its history left the shard's, if it was replaced as the master because it came back with less data. In
+    /// a cluster whose nodes gossip: if it was replaced while it may have been alive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_up_to: Option<u64>,
     /// Whether a migration keeps it from persisting its topology, although its operator has it do that.
@@ -69,7 +70,8 @@ pub enum Outage {
     Down,
     /// Another server answers at its address.
     Stranger,
-    /// It is a replica that is not linked to its master, or lags by more than `replica_max_lag`.
+    /// It is a replica that is not linked to its master, or lags by more than `replica_max_lag`. Or it was chosen as
+    /// the master of a replica set, and has not taken over yet.
     Behind,
 }
 
@@ -99,6 +101,11 @@ impl Node {
     pub fn serves_reads(&self) -> bool {
         let has_data = self.has_synced && !self.needs_resync;
         self.role == Role::Slave && has_data && self.outage.is_none() && !self.is_drained
+    }
+
+    /// Whether it was chosen as the master of a replica set, and has not taken over yet.
+    pub fn is_appointed(&self) -> bool {
+        self.role == Role::Master && self.outage == Some(Outage::Behind)
     }
 
     /// Whether it is a drained replica, whose outage is no alarm.

@@ -6,14 +6,17 @@
 //!
 //! For each shard, in this order:
 //! 1. `follow`: a master that the nodes have chosen themselves is the master. `promoted` is its twin for replica sets.
-//! 2. `data`: which nodes have the shard's data.
+//!    `appointment`: a successor that does not take over is passed over.
+//! 2. `deposed`: what a former master has to give up. `data`: which nodes have the shard's data.
 //! 3. `restart`: whether a master that was restarted still has its data.
 //! 4. `handover`: a fenced master is replaced, or gets its slots back.
 //! 5. `failover`: a master that is down or refuses writes is replaced, unless there is an `objection`.
 //! 6. `outage`: which nodes clients should avoid.
 //! 7. `repair`: what each node needs in order to agree with the result.
 
+mod appointment;
 mod data;
+mod deposed;
 mod failover;
 mod follow;
 mod handover;
@@ -69,6 +72,12 @@ impl RoundInputs<'_> {
         })
     }
 
+    /// Whether a replica is known to refuse a takeover, or has just failed at one.
+    fn is_unfit(&self, shard: ProbedShard<'_>, replica: &Node) -> bool {
+        self.evidence(shard).blockers.contains_key(&replica.id)
+            || self.health.has_failed_takeover(&replica.id)
+    }
+
     /// Whether a replica of a shard cannot answer because it is being held.
     fn is_holding(&self, shard: ProbedShard<'_>) -> bool {
         let pending = &self.observation.holds.pending;
@@ -95,6 +104,8 @@ pub(super) struct RoundPlan {
     unchecked: Vec<NodeId>,
     /// Replicas that somebody else has promoted, and that stay so until it is known whether their master is down.
     undecided: Vec<NodeId>,
+    /// Replicas that were chosen as masters, and have not taken over.
+    failed_successors: Vec<NodeId>,
     pub(super) repairs: Vec<(Node, Repair)>,
     /// Whether a shard is changing its master, so that the next rounds should come quickly.
     pub(super) is_urgent: bool,
@@ -109,6 +120,9 @@ impl RoundPlan {
         for master in &self.suspects {
             health.suspect(master);
         }
+        for replica in &self.failed_successors {
+            health.record_failed_takeover(replica);
+        }
     }
 
     /// Keeps only what is right although the cluster could not be stored.
@@ -117,6 +131,7 @@ impl RoundPlan {
         self.trusted.clear();
         self.repairs.retain(|(node, repair)| match repair {
             Repair::Hold | Repair::Fence => true,
+            Repair::Withhold(withholds) => *withholds,
             Repair::Release | Repair::Resync => false,
             Repair::Push(_) | Repair::Compare(_) => {
                 is_same && stored.nodes().any(|(_, unchanged)| unchanged == node)
@@ -154,6 +169,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
         suspects: vec![],
         unchecked: vec![],
         undecided: vec![],
+        failed_successors: vec![],
         repairs: vec![],
         is_urgent: false,
     };
@@ -165,6 +181,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
         let steps = [
             follow::decide,
             promoted::decide,
+            appointment::decide,
+            deposed::decide,
             data::decide,
             restart::decide,
             handover::decide,

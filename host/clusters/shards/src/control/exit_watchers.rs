@@ -1,7 +1,8 @@
 //! Notices at once that the process of a master has ended, and holds its replicas.
 //!
 //! A master can be back within milliseconds, with less data, and its replicas copy it within a second. Probes are too
-//! slow for that. So the leader keeps an idle connection to each master, which closes with the process.
+//! slow for that. So the leader keeps an idle connection to each master, which closes with the process. The master of a
+//! replica set is also fenced as it returns: its own new writes would hide what it has lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use portolan_engine::{NodeAddr, NodeError, NodeId, Probe, Role};
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::model::{Cluster, Node};
@@ -24,6 +25,8 @@ use crate::store::ClusterStore;
 const RENEW: Duration = Duration::from_secs(60);
 /// After a living master has closed so many connections, the next one waits for the next round.
 const CLOSES: u32 = 4;
+/// How often the leader looks whether a master is back, and for how long. After that, it has been replaced.
+const RETURN: (Duration, Duration) = (Duration::from_millis(2), Duration::from_secs(5));
 
 /// The replicas that this leader holds. A node does not show its hold while it is linked, or once it is a master.
 #[derive(Debug, Clone, Default)]
@@ -34,6 +37,8 @@ pub(super) struct HoldState {
     pub(super) held: BTreeSet<NodeId>,
     /// Masters that take no writes until their data is checked, with the version of their topology.
     pub(super) fenced: BTreeMap<NodeId, u64>,
+    /// Masters that send no copy of their data, with their process.
+    pub(super) withholding: BTreeMap<NodeId, Option<String>>,
 }
 
 /// Holds and releases replicas. Clones share what is known.
@@ -81,6 +86,23 @@ impl ReplicaHolds {
             .fenced
             .insert(node.id.clone(), cluster.version);
         engine.fence(&access).await
+    }
+
+    pub(super) async fn withhold(
+        &self,
+        cluster: &Cluster,
+        node: &Node,
+        withholds: bool,
+    ) -> Result<(), NodeError> {
+        let (engine, access) = self.nodes.reach(cluster, node)?;
+        let process = self.nodes.probe(cluster, node).await?.process;
+        engine.withhold(&access, withholds).await?;
+        let withholding = &mut self.holds.lock().withholding;
+        match withholds {
+            true => withholding.insert(node.id.clone(), process),
+            false => withholding.remove(&node.id),
+        };
+        Ok(())
     }
 
     /// Forgets the fences that a later version of the topology lifts.
@@ -182,9 +204,26 @@ impl ExitWatchers {
                 let nodes = shard.into_iter().flat_map(|shard| &shard.nodes);
                 let replicas: Vec<&Node> = nodes.filter(|it| it.role == Role::Slave).collect();
                 // The next round tries again where this fails, and reports it.
-                join_all(replicas.into_iter().map(|node| holder.hold(cluster, node))).await;
-                wake_up.notify_one();
+                let held = async {
+                    join_all(replicas.into_iter().map(|node| holder.hold(cluster, node))).await;
+                    wake_up.notify_one();
+                };
+                let fenced = fence_on_return(&holder.nodes, cluster, &master, process.as_deref());
+                let _ = tokio::join!(timeout(RETURN.1, fenced), held);
             });
         }))
+    }
+}
+
+/// Without this fence, a master that has taken writes is replaced, and they are counted.
+async fn fence_on_return(nodes: &Nodes, cluster: &Cluster, master: &Node, process: Option<&str>) {
+    let Ok((engine, access)) = nodes.reach(cluster, master) else {
+        return;
+    };
+    while let Err(NodeError::Unreachable(_) | NodeError::Loading) =
+        engine.fence_restarted(&access, &master.id, process).await
+    {
+        let _turn = nodes.pace.lock().await;
+        sleep(RETURN.0).await;
     }
 }

@@ -272,7 +272,7 @@ impl<'a> Aftermath<'a> {
         });
         let required = self
             .cluster
-            .min_replicas
+            .required_replicas(index)
             .unwrap_or(self.before.settings_of(&master.id).min_replicas);
         let left = is.replicas().filter(|(_, seen)| seen.is_ok()).count();
         let is_short =

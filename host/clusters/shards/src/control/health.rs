@@ -7,17 +7,22 @@ use portolan_engine::{Lineage, NodeError, NodeId, Probe, Role, SlotSet};
 use tokio::time::Instant;
 
 use crate::events::{EventKind, NewEvent};
-use crate::model::{Cluster, Node};
+use crate::model::{Cluster, Node, Shard};
 use crate::options::ShardsOptions;
 use crate::probed::{ProbeResult, ProbedShard};
 
 /// The share of the interval after which a node that has missed a probe is probed again.
 pub(super) const RECHECK: f64 = 0.7;
 
+/// For so long after a replica has failed to take over, others are preferred.
+const FAILURE_COUNTS: Duration = Duration::from_secs(30);
+
 /// What a node has said about its data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DataReading {
     pub(super) sequence: u64,
+    /// See [`Probe::written`].
+    pub(super) written: u64,
     pub(super) process: Option<String>,
     pub(super) lineage: Option<Lineage>,
 }
@@ -26,9 +31,33 @@ impl From<&Probe> for DataReading {
     fn from(probe: &Probe) -> Self {
         Self {
             sequence: probe.sequence,
+            written: probe.written(),
             process: probe.process.clone(),
             lineage: probe.lineage.clone(),
         }
+    }
+}
+
+impl DataReading {
+    /// The sequence number that a replica needs in order to have all of this data; none if it counts another history.
+    pub(crate) fn goal_for(&self, replica: &Probe) -> Option<u64> {
+        match self.lineage.as_ref().zip(replica.lineage.as_ref()) {
+            Some((ours, theirs)) if theirs.keys > 0 && !ours.is_related_to(theirs) => None,
+            _ => Some(self.written),
+        }
+    }
+
+    /// Gives the probe of a replica the position that this reading of its former process had, if its append-only file is
+    /// as long as it was. The server itself forgets the position. Returns none otherwise.
+    fn restore_position(&self, probe: &mut Probe) -> Option<()> {
+        let (was, is) = (self.lineage.as_ref()?, probe.lineage.as_mut()?);
+        let grown = is.log_bytes?.checked_sub(was.log_bytes?)?;
+        if grown == 0 && is.lasting_keys() < was.lasting_keys() {
+            return None;
+        }
+        (is.id, is.parent) = (was.id.clone(), was.parent.clone());
+        (probe.sequence, probe.last_write) = (self.sequence + grown, None);
+        Some(())
     }
 }
 
@@ -65,6 +94,14 @@ struct NodeHealth {
     /// As a master: probes in which it refused writes, and in which it was well.
     refusals: Streak,
     stable: Streak,
+    /// Probes in which it was chosen as the master of a replica set, and was none yet.
+    appointed: Streak,
+    /// When such a choice was last taken back.
+    failed_at: Option<Instant>,
+    /// Its process when it was last the master.
+    process_as_master: Option<String>,
+    /// As a replica: the last answer before its restart, until it has another position.
+    before_restart: Option<DataReading>,
     /// As a replica: probes in which it did not follow a master that was well.
     apart: Streak,
     /// Its last answer. A master that was restarted keeps the one before, until its data is checked.
@@ -81,6 +118,11 @@ struct NodeHealth {
     pushed_version: u64,
     /// When its last resynchronisation began, with the engine's mark unless it has failed.
     resync: Option<(Instant, Option<u64>)>,
+}
+
+/// Whether a node is the master, or may be the master again because its successor has not taken over.
+pub(super) fn leads(shard: &Shard, node: &Node) -> bool {
+    node.role == Role::Master || shard.announced_master().is_some_and(|it| it.id == node.id)
 }
 
 /// What the leader remembers of a cluster's probes, for as long as it leads.
@@ -103,6 +145,27 @@ impl ProbeHistory {
             events: vec![],
             reported: HashSet::new(),
             now,
+        }
+    }
+
+    /// Corrects the probes of replicas that were restarted with their files, and have not been linked since.
+    pub(super) fn restore_positions(&mut self, cluster: &Cluster, seen: &mut [ProbeResult]) {
+        for ((index, node), seen) in cluster.nodes().zip(seen) {
+            let (Ok(probe), Some(health)) = (seen, self.nodes.get_mut(&node.id)) else {
+                continue;
+            };
+            let known = health
+                .reading
+                .as_ref()
+                .filter(|it| it.process != probe.process);
+            if known.is_some() && !leads(&cluster.shards[index], node) {
+                health.before_restart = known.cloned();
+            }
+            let has_position =
+                probe.is_linked || node.role == Role::Master && probe.role == Role::Master;
+            health
+                .before_restart
+                .take_if(|it| has_position || it.restore_position(probe).is_none());
         }
     }
 
@@ -130,7 +193,7 @@ impl ProbeHistory {
                     self.record_presence(node, seen, options.failover_after, spacing);
                 }
                 if let Ok(probe) = seen {
-                    self.record_data(node, probe, &shard.shard.slots);
+                    self.record_data(node, probe, shard.shard);
                 }
             }
             self.record_service(shard, spacing);
@@ -146,7 +209,7 @@ impl ProbeHistory {
     ) {
         let health = self.nodes.entry(node.id.clone()).or_default();
         match seen {
-            Err(error) if error.is_absence() => {
+            Err(error) if error.is_absence() || node.role == Role::Master && error.is_stuck() => {
                 health.misses.note(true, self.now, spacing);
                 // A node that is silent may answer again. A node that was replaced does not come back by
                 // waiting.
@@ -178,11 +241,14 @@ impl ProbeHistory {
         }
     }
 
-    fn record_data(&mut self, node: &Node, probe: &Probe, slots: &SlotSet) {
-        if node.role == Role::Master && !self.is_trusted(&node.id, probe) {
+    fn record_data(&mut self, node: &Node, probe: &Probe, shard: &Shard) {
+        if leads(shard, node) && !self.is_trusted(&node.id, probe) {
             return;
         }
-        let health = self.nodes.entry(node.id.clone()).or_default();
+        let (health, slots) = (self.nodes.entry(node.id.clone()).or_default(), &shard.slots);
+        if node.role == Role::Master {
+            health.process_as_master.clone_from(&probe.process);
+        }
         health.is_suspect = false;
         health.before = health.reading.replace(probe.into()).map(|it| it.sequence);
         if health.before != Some(probe.sequence) {
@@ -204,6 +270,9 @@ impl ProbeHistory {
             let health = self.nodes.entry(node.id.clone()).or_default();
             let is_master = node.role == Role::Master;
             let is_apart = !is_master && !seen.as_ref().is_ok_and(|probe| probe.is_linked);
+            health
+                .appointed
+                .note(node.is_appointed(), self.now, spacing);
             health
                 .refusals
                 .note(is_master && refuses == Some(true), self.now, spacing);
@@ -270,6 +339,33 @@ impl ProbeHistory {
     /// How long a node has not answered.
     pub(super) fn silence(&self, id: &NodeId) -> Duration {
         self.of(id, |node| node.misses.lasts(self.now))
+    }
+
+    /// The number of probes in a row in which the chosen master of a replica set has not been confirmed.
+    pub(super) fn waits_for_role(&self, id: &NodeId) -> u32 {
+        self.of(id, |node| node.appointed.count)
+    }
+
+    pub(super) fn record_failed_takeover(&mut self, id: &NodeId) {
+        self.nodes.entry(id.clone()).or_default().failed_at = Some(self.now);
+    }
+
+    /// Whether a replica was lately chosen as the master, and has not become it.
+    pub(super) fn has_failed_takeover(&self, id: &NodeId) -> bool {
+        self.of(id, |node| {
+            node.failed_at
+                .is_some_and(|at| self.now < at + FAILURE_COUNTS)
+        })
+    }
+
+    /// The process that a node had when this leader last saw it as the master.
+    pub(super) fn process_as_master(&self, id: &NodeId) -> Option<&String> {
+        self.nodes.get(id)?.process_as_master.as_ref()
+    }
+
+    /// Whether a shard had slots at the last reading of its master that it no longer has.
+    pub(super) fn had_other_slots(&self, id: &NodeId, slots: &SlotSet) -> bool {
+        self.of(id, |node| !node.slots.0.without(slots).is_empty())
     }
 
     /// The number of probes in a row in which a master has refused writes.

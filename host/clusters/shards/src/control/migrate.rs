@@ -11,14 +11,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use portolan_consensus::documents::{Stored, until_settled};
 use portolan_consensus::{Consistency, Revision, Txn, Worker};
-use portolan_engine::EngineKind;
+use portolan_engine::{CONFLICT_PREFIX, EngineKind};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use self::next::NextStep;
 use self::write_forbidden::{Detour, detour, write_forbidden_text};
 use crate::error::ShardsError;
-use crate::events::{EventKind, NewEvent};
+use crate::events::{EventKind, NewEvent, writes_lost};
 use crate::keys;
 use crate::migration::{Job, JobState, Migrations};
 use crate::model::{Cluster, Node};
@@ -141,7 +141,7 @@ impl<'a> Migrator<'a> {
             }
         }
         let is_changed = *entry != job;
-        if !is_changed && outcome.cluster.is_none() {
+        if !is_changed && outcome.cluster.is_none() && outcome.events.is_empty() {
             return Ok(false);
         }
         let again = entry.state != job.state || outcome.cluster.is_some();
@@ -248,6 +248,16 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
                 outcome.needs_push = false;
             }
             outcome.cluster = Some(moved);
+        }
+        NextStep::Conflicts(keys) => {
+            let cause = format!(
+                "clients wrote them anew at the source of migration {} after they had moved; the moved ones stay, and \
+                 the others are at the target under names that match `*{CONFLICT_PREFIX}*`",
+                entry.id
+            );
+            let from = entry.ends(cluster).map_or(0, |(from, _)| from);
+            let (kind, text) = writes_lost(from, &format!("up to {keys} keys"), &cause);
+            add_event(kind, text);
         }
         NextStep::Retry(reason) => {
             entry.failed(reason, now_ms);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_engine::{ClusterState, LogComparison, NodeId, Peer, Probe, Role};
+use portolan_engine::{ClusterState, LogComparison, NodeId, Peer, Probe, Role, SinceStart};
 use tokio::time::timeout;
 
 use super::exit_watchers::HoldState;
@@ -44,6 +44,12 @@ pub(super) struct Evidence {
     pub(super) is_outdated: bool,
     /// Whether nothing listens at the address of its master.
     pub(super) has_ended: bool,
+    /// Whether that address accepts no connection either, if the master is down.
+    pub(super) is_silent: bool,
+    /// Why replicas of a replica set could not take over, if its master is in doubt.
+    pub(super) blockers: BTreeMap<NodeId, String>,
+    /// What a master that was restarted has done since.
+    pub(super) since_start: Option<SinceStart>,
     /// The votes against a master that is down.
     pub(super) votes: Option<DownVotes>,
     /// What its nodes report about themselves and the others.
@@ -95,14 +101,31 @@ impl Observer<'_> {
         let refuses = self.health.refusals(&master.id) > 0;
         let is_absent = seen.as_ref().is_err_and(|error| error.is_absence());
         let engine = self.nodes.engine(self.cluster);
-        let ended = async { is_absent && has_replica && engine.has_ended(&master.addr).await };
+        let ended = async {
+            is_absent && (has_replica || is_contested) && engine.has_ended(&master.addr).await
+        };
         let votes = async {
             match is_down {
                 true => Some(self.vote_requests.count(&master.id).await),
                 false => None,
             }
         };
-        (evidence.has_ended, evidence.votes) = tokio::join!(ended, votes);
+        let silent = async { is_down && engine.is_silent(&master.addr).await };
+        let is_new = restarted.is_some() && self.health.reading(&master.id).is_some();
+        let blockers = self.blockers(shard, is_down || refuses || is_new);
+        (
+            evidence.has_ended,
+            evidence.votes,
+            evidence.is_silent,
+            evidence.blockers,
+        ) = tokio::join!(ended, votes, silent, blockers);
+        if is_new && let Ok((_, access)) = self.nodes.reach(self.cluster, master) {
+            evidence.since_start = self
+                .nodes
+                .in_time(self.cluster, engine.since_start(&access))
+                .await
+                .ok();
+        }
         if is_down || is_contested || refuses || restarted.is_some() {
             evidence.views = self.views(shard).await;
         }
@@ -114,6 +137,23 @@ impl Observer<'_> {
         }
         evidence.resynced = self.resynced(shard).await;
         (evidence, latest)
+    }
+
+    /// Only a replica set needs a new connection for a failover.
+    async fn blockers(self, shard: ProbedShard<'_>, is_in_doubt: bool) -> BTreeMap<NodeId, String> {
+        let mut asked = vec![];
+        for (node, _) in shard
+            .answering()
+            .filter(|_| is_in_doubt && !self.cluster.mode.is_sharded())
+        {
+            asked.push(async move {
+                Some((
+                    node.id.clone(),
+                    self.nodes.blocker(self.cluster, node).await?,
+                ))
+            });
+        }
+        join_all(asked).await.into_iter().flatten().collect()
     }
 
     async fn views(self, shard: ProbedShard<'_>) -> BTreeMap<NodeId, Vec<Peer>> {

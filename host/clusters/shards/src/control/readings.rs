@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use portolan_consensus::documents::{Document, Stored, encode};
 use portolan_consensus::{Consistency, Space, Txn};
-use portolan_engine::{Lineage, NodeId, Probe};
+use portolan_engine::{Lineage, NodeId, PING_BYTES, Probe};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::health::{DataReading, ProbeHistory};
+use super::health::{DataReading, ProbeHistory, leads};
 use crate::keys;
-use crate::model::{Cluster, Node, Shard};
+use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 use crate::store::ClusterStore;
 
@@ -21,8 +21,6 @@ const EVERY: Duration = Duration::from_secs(10);
 /// How often they are stored if the masters seem to have sent only pings. Otherwise each idle cluster of Redis or Valkey
 /// would cost the group a write in each interval.
 const EVERY_IF_IDLE: Duration = Duration::from_secs(300);
-/// The length of a `PING` in the replication stream.
-const PING_BYTES: u64 = 14;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Readings {
@@ -48,6 +46,7 @@ impl Readings {
         let readings = self.masters.iter().map(|(master, sequence)| {
             let reading = DataReading {
                 sequence: *sequence,
+                written: *sequence,
                 process: self.processes.get(master).cloned(),
                 lineage: self.lineages.get(master).cloned(),
             };
@@ -93,19 +92,6 @@ pub(crate) async fn stored_readings(
     cluster_ref: &ClusterRef,
 ) -> Vec<(NodeId, DataReading)> {
     Readings::load(store, cluster_ref).await.by_master()
-}
-
-/// A master's sequence number, as last stored.
-pub(crate) async fn master_sequence(
-    store: &ClusterStore,
-    cluster_ref: &ClusterRef,
-    master: &NodeId,
-) -> Option<u64> {
-    Readings::load(store, cluster_ref)
-        .await
-        .masters
-        .get(master)
-        .copied()
 }
 
 /// The reason to wait if a master was restarted, and the leader has not checked its data yet.
@@ -156,7 +142,11 @@ impl StoredReadings {
     ) {
         let mut readings = Readings::default();
         let is_upgraded = store.is_upgraded();
-        for master in stored.document.shards.iter().filter_map(Shard::master) {
+        let cluster = &stored.document;
+        for (_, master) in cluster
+            .nodes()
+            .filter(|(index, it)| leads(&cluster.shards[*index], it))
+        {
             let Some(reading) = health.reading(&master.id).cloned() else {
                 continue;
             };

@@ -174,6 +174,12 @@ impl Repairer {
                 let _ = self.holder.fence(&desired.cluster, node).await;
                 RepairResult::Nothing
             }
+            Repair::Withhold(withholds) => match self.holder.withhold(&desired.cluster, node, withholds).await {
+                Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Loading) => RepairResult::Nothing,
+                Err(error) => RepairResult::Conflict(format!(
+                    "{addr} cannot be told whether to send copies of its data: it {error}"
+                )),
+            },
             Repair::Release => match self.release(desired, node).await {
                 Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Loading) => RepairResult::Nothing,
                 Err(error) => RepairResult::Conflict(format!("{addr} is still kept from its master: it {error}")),
@@ -195,7 +201,7 @@ impl Repairer {
         {
             Ok(Pushed::Unchanged) => return RepairResult::UpToDate(None),
             Ok(_) => return RepairResult::UpToDate(Some(format!("{} ({was})", node.addr))),
-            // It waits for a migration, which says why.
+            // It waits for a migration or a successor, which say why.
             Err(ShardsError::Unavailable(_)) => return RepairResult::Nothing,
             Err(ShardsError::Node { error, .. }) => (
                 matches!(error, NodeError::Unreachable(_) | NodeError::Loading),

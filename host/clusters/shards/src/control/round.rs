@@ -248,7 +248,7 @@ impl<'a> Rounds<'a> {
         })
     }
 
-    /// Keeps the probes of a cluster with sites for forecasts. Its nodes' settings are read again when it has changed,
+    /// Keeps the probes for the Sentinel port, and for the forecasts of a cluster with sites. Its nodes' settings are read again when it has changed,
     /// and in a round that `compares`.
     async fn keep_answers(
         &mut self,
@@ -257,8 +257,11 @@ impl<'a> Rounds<'a> {
         compares: bool,
     ) {
         let (cluster, kept) = (&probed.document, &self.nodes.last_answers);
+        if !cluster.mode.is_sharded() {
+            kept.keep_instances(self.cluster_ref, cluster, &seen);
+        }
         if !cluster.has_sites() {
-            return kept.forget(self.cluster_ref);
+            return kept.keep(self.cluster_ref, None);
         }
         let settings = match kept.get(self.cluster_ref) {
             Some(last) if !compares && self.settings_read_at == probed.modified => {
@@ -270,7 +273,7 @@ impl<'a> Rounds<'a> {
         let reading = |id: &NodeId| self.health.reading(id).cloned();
         kept.keep(
             self.cluster_ref,
-            NodeAnswers::new(cluster, seen, settings, reading),
+            Some(NodeAnswers::new(cluster, seen, settings, reading)),
         );
     }
 
@@ -311,6 +314,7 @@ impl<'a> Rounds<'a> {
         );
         let mut busy = self.holder.holds().pending;
         let mut seen = self.nodes.probe_but(cluster, &busy).await;
+        self.health.restore_positions(cluster, &mut seen);
         self.holder.forget_fences(cluster.version);
         let mut holds = self.holder.holds();
         holds.pending.append(&mut busy);
@@ -332,6 +336,7 @@ impl<'a> Rounds<'a> {
             vote_requests: &vote_requests,
         };
         let mut evidence = observer.gather(&mut seen).await;
+        self.health.restore_positions(cluster, &mut seen);
         holds.pending.append(&mut self.holder.holds().pending);
         let moving = self.store.under_way(self.cluster_ref).await;
         let Some(stored) = self.current().await? else {

@@ -118,7 +118,7 @@ async fn reaches(shards: &Shards, question: ReachRequest) -> Option<bool> {
         .retain(|shard| shard.nodes.iter().any(is_asked_for));
     let at = cluster.nodes().position(|(_, node)| is_asked_for(node))?;
     let seen = shards.nodes.probe_all(&cluster).await.swap_remove(at);
-    Some(!seen.is_err_and(|error| error.is_absence()))
+    Some(!seen.is_err_and(|error| error.is_outage()))
 }
 
 #[cfg(test)]

@@ -36,7 +36,26 @@ impl DesiredTopology {
                 topology.to_mut().hand_over(id, &handover.to);
             }
         }
+        if self.cluster.uses_gossip()
+            && self.cluster.min_replicas.is_some()
+            && let Some((index, node)) = self.cluster.nodes().find(|(_, it)| it.id == *id)
+        {
+            // A replica needs none at first if it takes over.
+            let required = self
+                .cluster
+                .required_replicas(index)
+                .filter(|_| node.role == Role::Master);
+            topology.to_mut().min_replicas = required.or(Some(0));
+        }
         topology
+    }
+
+    /// Whether slots are moving away from the shard of a node.
+    pub(crate) fn is_at_source(&self, id: &NodeId) -> bool {
+        let sources = self.moving.iter().filter_map(|job| job.ends(&self.cluster));
+        sources
+            .flat_map(|(from, _)| &self.cluster.shards[from].nodes)
+            .any(|it| it.id == *id)
     }
 
     /// The migration whose slots a master owns in its topology, although their keys may have left. Only the process

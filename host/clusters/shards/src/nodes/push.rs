@@ -1,5 +1,7 @@
 //! Pushes the stored topology to nodes. Every push goes through [`Nodes::push`].
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use portolan_engine::{
     ClusterState, EngineKind, NodeAddr, NodeError, Pushed, Role, StrayWrites, Topology,
@@ -12,6 +14,9 @@ use crate::error::ShardsError;
 use crate::events::{EventKind, writes_lost};
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
+
+/// How long a master that was replaced is paused, each time that it is found to be a master still.
+const DEPOSED_PAUSE: Duration = Duration::from_secs(2);
 
 /// The result of pushing a topology to nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -81,7 +86,7 @@ impl Nodes {
         self.push_to(cluster_ref, cluster, force, |_| true).await
     }
 
-    /// Pushes to the `is_selected` nodes in parallel.
+    /// Pushes to the `is_selected` nodes in parallel, but first to those that are to take over a replica set.
     pub(crate) async fn push_to(
         &self,
         cluster_ref: &ClusterRef,
@@ -91,7 +96,30 @@ impl Nodes {
     ) -> PushReport {
         let desired = &self.desired(cluster_ref, cluster).await;
         let nodes = cluster.nodes().map(|(_, node)| node);
-        let nodes: Vec<&Node> = nodes.filter(|node| is_selected(node)).collect();
+        let nodes = nodes.filter(|node| is_selected(node));
+        let (appointed, others): (Vec<&Node>, Vec<&Node>) = nodes.partition(|it| it.is_appointed());
+        let mut results = self.push_each(cluster_ref, desired, appointed, force).await;
+        results.extend(self.push_each(cluster_ref, desired, others, force).await);
+        let mut push = PushReport {
+            version: cluster.version,
+            ..PushReport::default()
+        };
+        for pushed in results {
+            match pushed {
+                Ok(addr) => push.reached.push(addr),
+                Err(unreached) => push.failed.push(unreached),
+            }
+        }
+        push
+    }
+
+    async fn push_each(
+        &self,
+        cluster_ref: &ClusterRef,
+        desired: &DesiredTopology,
+        nodes: Vec<&Node>,
+        force: bool,
+    ) -> Vec<Result<NodeAddr, Unreached>> {
         let pushes = nodes.into_iter().map(|node| {
             async move {
                 if node.needs_resync && !force {
@@ -106,22 +134,64 @@ impl Nodes {
                 }
             }
         });
-        let mut push = PushReport {
-            version: cluster.version,
-            ..PushReport::default()
-        };
-        for pushed in join_all(pushes).await {
-            match pushed {
-                Ok(addr) => push.reached.push(addr),
-                Err(unreached) => push.failed.push(unreached),
-            }
-        }
-        push
+        join_all(pushes).await
     }
 
-    /// Pushes a topology to one node. If the node has writes that its shard does not have, that is stored
-    /// first, because nothing shows them afterwards.
+    /// Pushes a topology to one node.
     pub(crate) async fn push(
+        &self,
+        cluster_ref: &ClusterRef,
+        desired: &DesiredTopology,
+        node: &Node,
+        force: bool,
+    ) -> Result<Pushed, ShardsError> {
+        let cluster = &desired.cluster;
+        if node.role == Role::Slave {
+            self.await_successor(cluster).await?;
+        }
+        let (engine, access) = (self.engine(cluster), self.secrets.access(cluster, node)?);
+        // Until the other nodes have told it that it is replaced, it takes writes that it then drops.
+        let is_deposed = cluster.uses_gossip()
+            && node.shared_up_to.is_some()
+            && self
+                .probe(cluster, node)
+                .await
+                .is_ok_and(|it| it.role == Role::Master);
+        let is_paused = is_deposed && engine.pause(&access, DEPOSED_PAUSE).await.is_ok();
+        let pushed = self
+            .give_topology(cluster_ref, desired, node, force)
+            .await?;
+        if is_paused {
+            // The pause ends by itself, too.
+            let _ = engine.resume(&access).await;
+        }
+        if node.is_appointed() {
+            let confirmed = self.store.update(cluster_ref, |cluster| {
+                cluster.confirm_master(&node.id);
+                Ok(vec![])
+            });
+            confirmed.await?;
+        }
+        Ok(pushed)
+    }
+
+    /// An error while the node that was chosen as the master of a replica set is none. It may be passed over yet.
+    async fn await_successor(&self, cluster: &Cluster) -> Result<(), ShardsError> {
+        let Some((_, successor)) = cluster.nodes().find(|(_, it)| it.is_appointed()) else {
+            return Ok(());
+        };
+        match self.probe(cluster, successor).await {
+            Ok(probe) if probe.role == Role::Master => Ok(()),
+            _ => Err(ShardsError::Unavailable(format!(
+                "{} has not taken over yet",
+                successor.addr
+            ))),
+        }
+    }
+
+    /// If the node has writes that its shard does not have, that is stored
+    /// first, because nothing shows them afterwards.
+    async fn give_topology(
         &self,
         cluster_ref: &ClusterRef,
         desired: &DesiredTopology,
@@ -140,8 +210,11 @@ impl Nodes {
         }
         let engine = self.engine(&desired.cluster);
         let access = self.secrets.access(&desired.cluster, node)?;
+        // A migration has its own reason to keep the replicas of its source from elections.
+        let is_barred =
+            node.is_barred() || node.is_kept_from_elections && desired.is_at_source(&node.id);
         let barred = self
-            .keep_from_elections(cluster_ref, &desired.cluster, node)
+            .keep_from_elections(cluster_ref, &desired.cluster, node, is_barred)
             .await;
         let push = async |topology: &Topology| {
             let pushed = engine.push(&access, &node.id, topology, force).await;
@@ -186,13 +259,13 @@ impl Nodes {
     }
 
     /// Keeps nodes that elect masters themselves from choosing one that is barred here, and undoes that afterwards.
-    async fn keep_from_elections(
+    pub(crate) async fn keep_from_elections(
         &self,
         cluster_ref: &ClusterRef,
         cluster: &Cluster,
         node: &Node,
+        is_barred: bool,
     ) -> Result<(), ShardsError> {
-        let is_barred = node.is_barred();
         if !cluster.uses_gossip() || !is_barred && !node.is_kept_from_elections {
             return Ok(());
         }
@@ -343,7 +416,7 @@ impl Nodes {
     /// Undoes what Portolan has set for the time being at the nodes of a cluster that it no longer manages.
     pub(crate) async fn release_all(&self, cluster: &Cluster) {
         let desired = &DesiredTopology::new(cluster.clone(), vec![]);
-        let undone = cluster.nodes().map(|(_, node)| async move {
+        let undone = cluster.nodes().map(|(index, node)| async move {
             let probe = self.probe(cluster, node).await?;
             let (engine, access) = self.reach(cluster, node)?;
             if node.is_volatile {
@@ -354,6 +427,9 @@ impl Nodes {
             }
             if probe.is_held {
                 engine.release(&access, &desired.topology).await?;
+            }
+            if probe.lineage.is_some() && cluster.shards[index].loss.is_some() {
+                engine.withhold(&access, false).await?;
             }
             if cluster.min_replicas > Some(0) && node.role == Role::Master {
                 let unfenced = Topology {

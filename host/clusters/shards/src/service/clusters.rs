@@ -11,6 +11,7 @@ use portolan_types::now_ms;
 use zeroize::Zeroizing;
 
 use super::inspection::Admission;
+use super::replica_sets::unknown_replicas_warning;
 use super::{PushReport, parse_cluster, parse_name};
 use crate::error::ShardsError;
 use crate::keys;
@@ -145,10 +146,32 @@ impl Shards {
         }
         self.store_new(&cluster_ref, &cluster).await?;
         let nodes = cluster.nodes().map(|(_, node)| node).collect();
+        let mut warnings = self.nodes.warnings(&cluster, nodes).await;
+        warnings.extend(self.rehearse_new(&cluster_ref, &cluster).await);
         Ok(PushReport {
-            warnings: self.nodes.warnings(&cluster, nodes).await,
+            warnings,
             ..self.nodes.push_to_all(&cluster_ref, &cluster, false).await
         })
+    }
+
+    /// Rehearses a failover in a cluster that was just stored, and returns a warning for each failure.
+    pub(super) async fn rehearse_new(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+    ) -> Vec<String> {
+        let mut blockers = self.nodes.rehearse(cluster).await;
+        blockers.retain(|it| !it.is_silence);
+        let warnings = blockers.iter().filter_map(|blocker| {
+            let (_, node) = cluster.nodes().find(|(_, it)| it.id == blocker.node)?;
+            Some(format!(
+                "a failover would not work: {} {}",
+                node.addr, blocker.text
+            ))
+        });
+        let warnings = warnings.collect();
+        self.nodes.blockers.set_own(cluster_ref, blockers);
+        warnings
     }
 
     /// The names of the clusters in a namespace, in order.
@@ -189,15 +212,29 @@ impl Shards {
         reveal: bool,
     ) -> Result<ClusterView, ShardsError> {
         let (mut view, cluster) = self.viewed(namespace, name, reveal).await?;
-        self.look(&mut view, &cluster).await;
+        self.look(
+            &parse_cluster(namespace, name, "cluster")?,
+            &mut view,
+            &cluster,
+        )
+        .await;
         Ok(view)
     }
 
     /// Adds the current state of the nodes to a cluster's view.
-    pub(super) async fn look(&self, view: &mut ClusterView, cluster: &Cluster) {
+    pub(super) async fn look(
+        &self,
+        cluster_ref: &ClusterRef,
+        view: &mut ClusterView,
+        cluster: &Cluster,
+    ) {
         let seen = self.nodes.probe_all(cluster).await;
         for (view, shard) in view.shards.iter_mut().zip(cluster.probed(&seen)) {
             view.add_status(shard);
+        }
+        let nodes = view.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
+        for (node, _) in nodes.zip(&seen).filter(|(_, seen)| seen.is_ok()) {
+            node.failover_blockers = self.nodes.blockers.of(cluster_ref, &node.id);
         }
         let answering = cluster.nodes().zip(&seen).filter(|(_, seen)| seen.is_ok());
         let answering: Vec<&Node> = answering.map(|((_, node), _)| node).collect();
@@ -207,6 +244,8 @@ impl Shards {
         }
         view.warnings = self.nodes.warnings(cluster, answering).await;
         view.warnings.extend(sentinels_warning(&seen));
+        view.warnings
+            .extend(unknown_replicas_warning(cluster_ref, cluster, &seen).await);
     }
 
     /// One shard of a cluster.

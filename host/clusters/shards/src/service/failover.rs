@@ -4,20 +4,21 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use portolan_consensus::documents::until_settled;
-use portolan_engine::{NodeAddr, NodeId, Peer, Probe, Role};
+use portolan_engine::{NodeAddr, NodeError, NodeId, Peer, Probe, Role};
 use tokio::time::{Instant, sleep};
 
 use super::PushReport;
 use crate::control::{
-    candidate, given_up, is_barred, master_sequence, note_versions, peers_object, unchecked,
+    candidate, given_up, is_barred, note_versions, peers_object, stored_readings, unchecked,
 };
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
 use crate::migration::Migrations;
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
-use crate::probed::ProbedShard;
+use crate::probed::{ProbeResult, ProbedShard};
 use crate::shards::Shards;
 
 /// How long the replica may take to catch up, unless the request says so.
@@ -102,8 +103,9 @@ impl Shards {
         let (cluster_ref, stored) = self.find(namespace, name).await?;
         let mut cluster = stored.document;
         cluster.shard(index)?;
-        let seen = self.nodes.probe_all(&cluster).await;
+        let mut seen = self.nodes.probe_all(&cluster).await;
         note_versions(&mut cluster, &seen);
+        let blocker = self.pass_over_blocked(&cluster, &mut seen).await;
         let shard = cluster.probed(&seen).nth(index);
         let (shard, (master, here)) = shard
             .and_then(|shard| Some((shard, shard.master()?)))
@@ -114,7 +116,8 @@ impl Shards {
         }
         let (replica, theirs) = match &request.preferred {
             Some(id) => preferred(shard, id)?,
-            None => chosen(shard, &views)?,
+            None => chosen(shard, &views)
+                .map_err(|error| blocker.map_or(error, ShardsError::Conflict))?,
         };
         let failover = Failover {
             shards: self,
@@ -152,10 +155,10 @@ impl Shards {
                         master.addr
                     )));
                 }
-                failover.replace(theirs.sequence).await?
+                failover.replace(theirs).await?
             }
             Ok(_) if theirs.is_held && (has_lost || request.force) => {
-                failover.replace(theirs.sequence).await?
+                failover.replace(theirs).await?
             }
             Ok(ours) => {
                 let held = theirs
@@ -176,6 +179,27 @@ impl Shards {
             }
         };
         Ok((replica.id.clone(), pushed))
+    }
+
+    /// Turns the probes of those replicas of a replica set into errors that could not take over. Returns one reason.
+    async fn pass_over_blocked(
+        &self,
+        cluster: &Cluster,
+        seen: &mut [ProbeResult],
+    ) -> Option<String> {
+        let mut asked = vec![];
+        for ((_, node), seen) in cluster.nodes().zip(seen) {
+            if !cluster.mode.is_sharded() && node.role == Role::Slave && seen.is_ok() {
+                asked.push(async move {
+                    let blocker = self.nodes.blocker(cluster, node).await?;
+                    *seen = Err(NodeError::Unsupported(format!(
+                        "cannot take over: {blocker}"
+                    )));
+                    Some(blocker)
+                });
+            }
+        }
+        join_all(asked).await.into_iter().flatten().next()
     }
 }
 
@@ -247,6 +271,10 @@ impl Failover<'_> {
         had: Option<Option<u64>>,
     ) -> Result<Vec<NewEvent>, ShardsError> {
         cluster.promote(self.index, &self.replica.id, Some(sequence))?;
+        if had.is_none() && cluster.uses_gossip() {
+            // It gives up nothing, so it can replace the new master from the first moment.
+            cluster.change_node(&self.master.id, |node| node.has_synced = true);
+        }
         let (given_up, lost) = had
             .map(|had| given_up(cluster.engine, self.index, had, sequence))
             .unwrap_or_default();
@@ -261,13 +289,21 @@ impl Failover<'_> {
     }
 
     /// Replaces a master that is down, or has less than the replica.
-    async fn replace(self, sequence: u64) -> Result<PushReport, ShardsError> {
+    async fn replace(self, theirs: &Probe) -> Result<PushReport, ShardsError> {
         let Shards { store, nodes, .. } = self.shards;
-        let had = master_sequence(store, self.cluster_ref, &self.master.id).await;
+        let mut readings = stored_readings(store, self.cluster_ref).await.into_iter();
+        let known = readings.find(|(id, _)| *id == self.master.id);
+        let (sequence, had) = (
+            theirs.sequence,
+            known.and_then(|(_, it)| it.goal_for(theirs)),
+        );
         let after = self.commit(|cluster| {
             let loss = cluster.shards[self.index].loss.as_ref();
             if loss.is_some_and(|loss| loss.kept_by.is_some()) {
                 cluster.doubt_history(&self.master.id, 0, true);
+            } else if cluster.uses_gossip() && store.is_upgraded() {
+                // It may be alive, and taking writes.
+                cluster.doubt_history(&self.master.id, sequence, true);
             }
             self.promote(cluster, sequence, Some(had))
         });
@@ -297,13 +333,17 @@ impl Failover<'_> {
             .await
     }
 
-    /// Checks that a replica which takes over on its own has done so. If not, the old master stays the master.
+    /// Checks that a replica has taken over. If not, the old master stays the master. A node of a sharded cluster of
+    /// Kvrocks does so as soon as it gets its topology.
     pub(super) async fn has_taken_over(
         self,
         pushed: PushReport,
     ) -> Result<PushReport, ShardsError> {
         let Self { index, replica, .. } = self;
-        if !self.cluster.uses_gossip() {
+        let uses_gossip = self.cluster.uses_gossip();
+        if !uses_gossip
+            && (self.cluster.mode.is_sharded() || pushed.reached.contains(&replica.addr))
+        {
             return Ok(pushed);
         }
         let probe = self.shards.nodes.probe(self.cluster, replica).await;
@@ -320,7 +360,12 @@ impl Failover<'_> {
             replica.addr, self.master.addr
         );
         let reverted = self.shards.store.update(self.cluster_ref, |cluster| {
-            match cluster.revert_failover(index, &replica.id) {
+            // Clients may have been sent to one that a round has confirmed meanwhile.
+            let is_open = uses_gossip || cluster.nodes().any(|(_, it)| it.is_appointed());
+            match is_open
+                .then(|| cluster.revert_failover(index, &replica.id))
+                .flatten()
+            {
                 Some(_) => Ok(vec![(EventKind::FailoverRefused, text.clone())]),
                 None => Err(ShardsError::Conflict(format!(
                     "{} has not taken over: {reason}; check which node is the master now",
@@ -328,7 +373,16 @@ impl Failover<'_> {
                 ))),
             }
         });
-        reverted.await?;
+        let after = reverted.await?;
+        if !uses_gossip {
+            // That lifts the fence.
+            self.shards
+                .nodes
+                .push_to(self.cluster_ref, &after, false, |it| {
+                    it.id == self.master.id
+                })
+                .await;
+        }
         Err(ShardsError::Conflict(text))
     }
 

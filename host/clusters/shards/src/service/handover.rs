@@ -59,6 +59,7 @@ impl Failover<'_> {
             let first = nodes
                 .push_to(cluster_ref, &after, false, |it| it.id == replica.id)
                 .await;
+            let first = self.has_taken_over(first).await?;
             let second = nodes
                 .push_to(cluster_ref, &after, false, |it| it.id == master.id)
                 .await;

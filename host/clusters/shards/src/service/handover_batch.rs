@@ -112,6 +112,11 @@ async fn check_ready(
         ..
     } = failover;
     failover.check(cluster, queue)?;
+    if !cluster.mode.is_sharded()
+        && let Some(blocker) = shards.nodes.blocker(cluster, replica).await
+    {
+        return Err(ShardsError::Unavailable(blocker));
+    }
     let keeps_up = async {
         let first = shards.nodes.probe(cluster, master).await;
         let goal = first.map_err(ShardsError::node(&master.addr))?.sequence;

@@ -7,10 +7,12 @@ use portolan_engine::{
 };
 
 use super::clusters::{sentinels_warning, shards_of};
+use super::replica_sets::carry_over;
 use super::{NewNodes, PushReport, SentinelSource, parse_cluster, parse_name};
 use crate::error::ShardsError;
 use crate::model::Cluster;
 use crate::nodes::Unreached;
+use crate::options::ClusterSettings;
 use crate::probed::ProbeResult;
 use crate::shards::Shards;
 
@@ -39,17 +41,18 @@ impl Shards {
         let sealed_tls = self.nodes.secrets.seal_tls(request.tls.as_ref())?;
         let (from, tls) = (&request.nodes, self.nodes.secrets.tls(sealed_tls.as_ref())?);
         let mut seeds = from.nodes.clone();
-        let mut sentinel_name = None;
+        let (mut settings, mut notes) = (ClusterSettings::default(), vec![]);
         if let Some(sentinel) = &request.sentinel {
             let theirs = sentinel.master_name.as_deref().unwrap_or(name);
             parse_name(theirs, "sentinel.master_name")?;
             self.check_sentinel_name(&cluster_ref, theirs).await?;
-            let watched = sentinel.nodes(theirs, tls.as_ref()).await?;
-            seeds.extend(watched.iter().map(NodeAddr::to_string));
-            sentinel_name = (theirs != name).then(|| theirs.to_owned());
+            let watched = sentinel.watched(theirs, tls.as_ref()).await?;
+            seeds.extend(watched.nodes.iter().map(NodeAddr::to_string));
+            settings.sentinel_name = (theirs != name).then(|| theirs.to_owned());
+            notes = carry_over(&watched, &self.nodes.options, &mut settings);
         }
         let (mut cluster, left_out) = self.known_by_any(&seeds, from, tls.as_ref()).await?;
-        (cluster.sealed_tls, cluster.settings.sentinel_name) = (sealed_tls, sentinel_name);
+        (cluster.sealed_tls, cluster.settings) = (sealed_tls, settings);
         let nodes = cluster.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         from.place(nodes.map(|node| (&node.addr, &mut node.placement)))?;
         let (mut push, sentinels) = match cluster.mode {
@@ -73,6 +76,9 @@ impl Shards {
         push.warnings = self.nodes.warnings(&cluster, nodes).await;
         push.warnings.extend(sentinels);
         push.warnings.extend(left_out);
+        push.warnings.extend(notes);
+        push.warnings
+            .extend(self.rehearse_new(&cluster_ref, &cluster).await);
         Ok(push)
     }
 

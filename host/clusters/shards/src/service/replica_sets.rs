@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use portolan_consensus::Consistency;
 use portolan_engine::{
     ClusterMode, ClusterState, EngineKind, NodeAddr, NodeError, NodeId, NodeTls, Probe, Role,
-    SlotSet, tagged_anew, watched_by_sentinel,
+    SlotSet, WatchedMaster, tagged_anew, watched_by_sentinel,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,8 +19,12 @@ use crate::error::ShardsError;
 use crate::keys;
 use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
+use crate::options::{ClusterSettings, ShardsOptions};
+use crate::probed::ProbeResult;
 use crate::shards::Shards;
 
+/// The most that `failover_after` may be.
+const MAX_FAILOVER_AFTER: u32 = 1_000;
 /// The most addresses that an import tries.
 const MAX_NODES: usize = 128;
 
@@ -43,12 +47,12 @@ pub struct SentinelSource {
 }
 
 impl SentinelSource {
-    /// The nodes that it watches under a name, the master first.
-    pub(super) async fn nodes(
+    /// What it watches under a name.
+    pub(super) async fn watched(
         &self,
         name: &str,
         tls: Option<&NodeTls>,
-    ) -> Result<Vec<NodeAddr>, ShardsError> {
+    ) -> Result<WatchedMaster, ShardsError> {
         let addr = self
             .addr
             .parse()
@@ -64,6 +68,68 @@ impl SentinelSource {
     }
 }
 
+/// Gives a cluster the Sentinel's patience with a master. Returns notes on that, and on what has no equivalent.
+pub(super) fn carry_over(
+    watched: &WatchedMaster,
+    options: &ShardsOptions,
+    settings: &mut ClusterSettings,
+) -> Vec<String> {
+    let mut notes = vec![];
+    let interval_ms = options.probe_interval().as_millis();
+    if let Some(down_after_ms) = watched.down_after.map(|it| it.as_millis()) {
+        let probes = u32::try_from(down_after_ms.div_ceil(interval_ms))
+            .unwrap_or(u32::MAX)
+            .clamp(1, MAX_FAILOVER_AFTER);
+        if probes != options.failover_after {
+            settings.failover_after = Some(probes);
+            notes.push(format!(
+                "the Sentinel has `down-after-milliseconds {down_after_ms}`, so `failover_after` is {probes} probes of \
+                 {interval_ms} ms; without that setting it is {}",
+                options.failover_after
+            ));
+        }
+    }
+    let scripts = watched.scripts.iter();
+    notes.extend(scripts.map(|name| {
+        format!("Portolan does not run the Sentinel's `{name}`: add a webhook instead")
+    }));
+    notes
+}
+
+/// The warning for servers that follow the master of a replica set, and are none of its nodes.
+pub(super) async fn unknown_replicas_warning(
+    cluster_ref: &ClusterRef,
+    cluster: &Cluster,
+    seen: &[ProbeResult],
+) -> Option<String> {
+    let shard = cluster.probed(seen).next()?;
+    let listed = &shard.master()?.1.as_ref().ok()?.replicas;
+    // A node may announce another address than it has here, and is listed while it waits for its copy.
+    if listed.len()
+        <= shard
+            .replicas()
+            .filter(|(_, seen)| !seen.as_ref().is_err_and(NodeError::is_absence))
+            .count()
+    {
+        return None;
+    }
+    let mut known = BTreeSet::new();
+    for (node, _) in shard.nodes() {
+        known.extend(sockets(&node.addr).await);
+    }
+    let mut unknown = vec![];
+    for addr in listed {
+        if sockets(addr).await.is_disjoint(&known) {
+            unknown.push(addr.as_str());
+        }
+    }
+    let addr = unknown.first()?;
+    Some(format!(
+        "{addr} follows the master and is no node here, so it would not follow the next one: add it with `portolan node add \
+         {cluster_ref} 0 {addr}`"
+    ))
+}
+
 impl Shards {
     /// The replica set that the `seeds` belong to, and a warning for each node that does not answer.
     pub(super) async fn discover(
@@ -75,7 +141,7 @@ impl Shards {
     ) -> Result<(Cluster, Vec<String>), ShardsError> {
         let engine = self.nodes.engines.of(kind, ClusterMode::ReplicaSet);
         let (mut addrs, mut tried) = (seeds, BTreeSet::new());
-        let (mut found, mut unreached) = (vec![], vec![]);
+        let (mut found, mut unreached) = (Vec::<(NodeAddr, Probe)>::new(), vec![]);
         let mut at = 0;
         while let Some(addr) = addrs.get(at).cloned() {
             at += 1;
@@ -95,13 +161,27 @@ impl Shards {
             match engine.probe(&access).await {
                 Ok(probe) => {
                     addrs.extend(probe.follows.clone());
-                    addrs.extend(
-                        engine
-                            .replicas(&access)
-                            .await
-                            .map_err(ShardsError::node(&addr))?,
-                    );
-                    found.push((addr, probe));
+                    addrs.extend(probe.replicas.clone());
+                    let is_same = |other: &Probe| {
+                        probe.process.is_some()
+                            && (&other.process, &other.id) == (&probe.process, &probe.id)
+                    };
+                    let is_followed = found
+                        .iter()
+                        .any(|(_, it)| it.follows.as_ref() == Some(&addr));
+                    match found.iter_mut().find(|(_, other)| is_same(other)) {
+                        // One server at two addresses: the other nodes must be able to use the one that stays.
+                        Some((known, _)) if is_followed || is_loopback(known).await => {
+                            *known = addr
+                        }
+                        Some(_) => {}
+                        None => found.push((addr, probe)),
+                    }
+                }
+                // The rehearsal names all rights that the user lacks.
+                Err(error @ NodeError::Unsupported(_)) => {
+                    let error = engine.rehearse(&access).await.err().unwrap_or(error);
+                    return Err(ShardsError::node(&addr)(error));
                 }
                 // Kvrocks announces its port in clear, even if it replicates over TLS.
                 Err(error @ (NodeError::Unreachable(_) | NodeError::Tls(_))) => {
@@ -246,6 +326,10 @@ pub(super) async fn follows(probe: &Probe, master: &NodeAddr) -> bool {
         }
         None => false,
     }
+}
+
+async fn is_loopback(addr: &NodeAddr) -> bool {
+    sockets(addr).await.iter().all(|it| it.ip().is_loopback())
 }
 
 async fn sockets(addr: &NodeAddr) -> BTreeSet<SocketAddr> {

@@ -38,12 +38,10 @@ impl Shards {
             settings: former,
             ..
         } = stored.document;
-        if settings.min_replicas_to_write.is_some()
-            && (mode.is_sharded() || engine == EngineKind::Kvrocks)
-        {
+        if settings.min_replicas_to_write.is_some() && engine == EngineKind::Kvrocks {
             return Err(ShardsError::invalid(
                 "min_replicas_to_write",
-                "this is only for replica sets of Redis and Valkey",
+                "this is only for Redis and Valkey",
             ));
         }
         if settings.sentinel_name != former.sentinel_name {

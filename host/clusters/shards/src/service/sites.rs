@@ -306,7 +306,9 @@ impl<'a> ClusterAtSites<'a> {
     /// try again where a node misses that.
     async fn announce(self, before: Survey<'_>, after: &Cluster) -> Result<(), ShardsError> {
         let Shards { store, nodes, .. } = self.shards;
-        if after.min_replicas != before.cluster.min_replicas {
+        let differs =
+            |index| after.required_replicas(index) != before.cluster.required_replicas(index);
+        if (0..after.shards.len().min(before.cluster.shards.len())).any(differs) {
             nodes
                 .push_to(self.cluster_ref, after, false, |it| it.role == Role::Master)
                 .await;

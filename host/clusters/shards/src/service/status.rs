@@ -66,7 +66,7 @@ impl Shards {
             &self.nodes.secrets,
             false,
         )?;
-        self.look(&mut view, &cluster).await;
+        self.look(cluster_ref, &mut view, &cluster).await;
         let now_ms = now_ms();
         Ok(Some(ClusterStatus {
             name: cluster_ref.to_string(),

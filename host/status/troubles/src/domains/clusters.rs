@@ -58,6 +58,7 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
             down(node).filter(|_| !is_reported),
             behind(node).or_else(|| lagging(node)),
             node.needs_resync.then(|| needs_resync(node)),
+            blocked(node),
         ];
         let faults = faults.into_iter().filter(|_| !is_out_of_service(node));
         let others = [
@@ -102,7 +103,9 @@ fn drained(cluster: &str, node: &NodeView) -> (TroubleKind, String) {
 fn lost(cluster: &str, index: usize, shard: &ShardView) -> Option<(TroubleKind, String)> {
     let loss = shard.loss.as_ref()?;
     let remedy = match &loss.kept_by {
-        Some(replica) => format!("{replica} still has them: fail over to it, or give them up"),
+        Some(replica) => format!(
+            "{replica} still has its data: start it if it is down and fail over to it, or give them up"
+        ),
         None => "restore them from a backup, then clear this".to_owned(),
     };
     let text = format!(
@@ -161,6 +164,12 @@ fn lagging(node: &NodeView) -> Option<(TroubleKind, String)> {
     Some((TroubleKind::ReplicaBehind, text))
 }
 
+fn blocked(node: &NodeView) -> Option<(TroubleKind, String)> {
+    let blocker = node.failover_blockers.first()?;
+    let text = format!("a failover would not work: {} {}", node.addr, blocker);
+    Some((TroubleKind::FailoverBlocked, text))
+}
+
 fn needs_resync(node: &NodeView) -> (TroubleKind, String) {
     let text = format!(
         "{} may hold writes that its master does not have, and cannot become the master until it is \
@@ -215,6 +224,7 @@ mod tests {
         NodeView {
             id: "a".repeat(40).parse().unwrap(),
             addr: "db:6666".parse().unwrap(),
+            failover_blockers: vec![],
             role: Role::Slave,
             password: Default::default(),
             master_auth: Default::default(),

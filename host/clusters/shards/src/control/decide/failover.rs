@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use portolan_engine::{EngineKind, NodeId, Peer, Probe, WriteRefusal};
+use portolan_engine::{EngineKind, NodeError, NodeId, Peer, Probe, SHORTEST_WRITE, WriteRefusal};
 
-use super::{RoundInputs, RoundPlan, objection};
+use super::{RoundInputs, RoundPlan, deposed, objection};
 use crate::events::{EventKind, NewEvent, writes_lost};
 use crate::model::Node;
 use crate::probed::ProbedShard;
@@ -20,7 +20,7 @@ pub(super) const SWITCHED_OFF: &str =
     "automatic failover is switched off; replace it with POST …/failover";
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
-    let Some((master, seen)) = shard.master() else {
+    let Some((master, seen)) = shard.master().filter(|(it, _)| !it.is_appointed()) else {
         return;
     };
     let health = inputs.health;
@@ -87,8 +87,14 @@ fn replace_absent(
             "{down} of {all} nodes do not answer, which points to a network failure (safe mode)"
         ));
     }
-    let known = health.reading(&master.id).map(|it| it.sequence);
-    let (replica, sequence) = candidate(shard, &evidence.views, known)?;
+    let known = health.reading(&master.id);
+    let among = |is_fit: &dyn Fn(&Node) -> bool| {
+        candidate_among(shard, &evidence.views, known.map(|it| it.written), is_fit)
+    };
+    let (replica, probe) = among(&|it| !inputs.is_unfit(shard, it))
+        .or_else(|_| among(&|it| !evidence.blockers.contains_key(&it.id)))
+        .map_err(|reason| evidence.blockers.values().next().cloned().unwrap_or(reason))?;
+    let sequence = probe.sequence;
     let Some(votes) = evidence.votes else {
         return Ok(());
     };
@@ -102,8 +108,10 @@ fn replace_absent(
         return Err(objection);
     }
     // A replica that must not become the master may have more than the master was seen with.
-    let others = shard.copies().map(|(_, probe)| probe.sequence);
-    let had = known.max(others.filter(|theirs| *theirs > sequence).max());
+    let others = shard.copies().map(|(_, probe)| probe.written());
+    let had = known
+        .and_then(|it| it.goal_for(probe))
+        .max(others.filter(|theirs| *theirs > sequence).max());
     let lag = had.unwrap_or(sequence).saturating_sub(sequence);
     let unit = cluster.engine.unit_of_lag();
     let accept =
@@ -116,6 +124,12 @@ fn replace_absent(
         return Err(format!(
             "{}, the replica with the most data, is {lag} {unit} behind it, and failover_max_lag allows \
              {most}: {accept}",
+            replica.addr
+        ));
+    }
+    if lag > 0 && matches!(shard.master(), Some((_, Err(NodeError::Loading)))) {
+        return Err(format!(
+            "{} is {lag} {unit} behind it, and it is loading its data",
             replica.addr
         ));
     }
@@ -132,6 +146,7 @@ fn replace_absent(
     );
     plan.promote(index, replica, sequence, text);
     plan.events.extend(lost);
+    deposed::expect(inputs, shard, sequence, plan);
     Ok(())
 }
 
@@ -178,7 +193,10 @@ fn replace_refusing(
     let fit = shard.copies().filter(|(node, theirs)| {
         let has_all = theirs.is_linked
             && (theirs.lineage.is_some() || uses_gossip || theirs.sequence >= probe.sequence);
-        has_all && theirs.write_refusal.is_none() && !is_barred(node, theirs, views)
+        has_all
+            && theirs.write_refusal.is_none()
+            && !is_barred(node, theirs, views)
+            && !inputs.is_unfit(shard, node)
     });
     let fit = fit.min_by_key(|(node, theirs)| shard.preference(node, theirs));
     let (replica, theirs) = fit.ok_or("no replica has all of its data and can write")?;
@@ -206,7 +224,14 @@ pub(crate) fn given_up(
     sequence: u64,
 ) -> (String, Option<NewEvent>) {
     let unit = kind.unit_of_lag();
-    let lost = had.map(|had| had.saturating_sub(sequence));
+    let least = if kind == EngineKind::Redis {
+        SHORTEST_WRITE
+    } else {
+        1
+    };
+    let lost = had
+        .map(|had| had.saturating_sub(sequence))
+        .map(|it| if it < least { 0 } else { it });
     let text = match lost {
         Some(0) => format!("; it has all that was seen there (sequence {sequence})"),
         Some(lost) => format!("; {lost} {unit} at least are given up (sequence {sequence})"),
@@ -234,9 +259,18 @@ pub(crate) fn candidate<'a>(
     views: &BTreeMap<NodeId, Vec<Peer>>,
     master_had: Option<u64>,
 ) -> Result<(&'a Node, u64), String> {
+    candidate_among(shard, views, master_had, &|_| true).map(|(node, probe)| (node, probe.sequence))
+}
+
+fn candidate_among<'a>(
+    shard: ProbedShard<'a>,
+    views: &BTreeMap<NodeId, Vec<Peer>>,
+    master_had: Option<u64>,
+    is_fit: &dyn Fn(&Node) -> bool,
+) -> Result<(&'a Node, &'a Probe), String> {
     let index = shard.index;
-    let copies = shard.copies().filter(|(_, it)| {
-        it.sequence > NOTHING || master_had.unwrap_or(0) <= it.sequence + NOTHING
+    let copies = shard.copies().filter(|(node, it)| {
+        is_fit(node) && (it.sequence > NOTHING || master_had.unwrap_or(0) <= it.sequence + NOTHING)
     });
     let (barred, fit): (Vec<_>, Vec<_>) =
         copies.partition(|(node, probe)| is_barred(node, probe, views));
@@ -244,7 +278,7 @@ pub(crate) fn candidate<'a>(
     let best = fit
         .into_iter()
         .min_by_key(|(node, probe)| (Reverse(probe.sequence), shard.preference(node, probe)));
-    best.map(|(node, probe)| (node, probe.sequence)).ok_or_else(|| match barred.first() {
+    best.ok_or_else(|| match barred.first() {
         Some((node, _)) if node.is_barred() => format!(
             "{} is drained or has the priority 0, and shard {index} has no other replica with its data: resume it, \
              or give it another priority",

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use portolan_engine::{ClusterState, NodeId, Peer, Role};
 
-use super::{RoundInputs, RoundPlan, given_up};
+use super::{RoundInputs, RoundPlan, deposed, given_up};
 use crate::events::EventKind;
 use crate::model::{Cluster, Node};
 use crate::probed::ProbedShard;
@@ -35,7 +35,16 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         .node(&new.id)
         .and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
     if let Some((_, sequence)) = lineage.and_then(|lineage| lineage.parent.as_ref()) {
-        let had = had.map(|had| had.sequence);
+        let had = had.map(|had| had.written);
+        deposed::expect(inputs, shard, *sequence, plan);
+        // One that has handed over can take over again from the first moment.
+        if let Some((old, Ok(probe))) = shard.master()
+            && probe.role == Role::Slave
+            && (probe.is_linked || probe.sequence == *sequence)
+        {
+            plan.cluster
+                .change_node(&old.id, |node| node.has_synced = true);
+        }
         let (_, lost) = given_up(inputs.cluster.engine, shard.index, had, *sequence);
         plan.events.extend(lost);
     }

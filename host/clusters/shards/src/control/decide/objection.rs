@@ -1,5 +1,5 @@
-//! Reasons of the nodes themselves against replacing a master that does not answer. A server that runs a long
-//! script or copies a huge key is silent for a while and has lost nothing, and a node that has moved answers
+//! Reasons of the nodes themselves against replacing a master that does not answer. A server that runs a slow
+//! command or copies a huge key is silent for a while and has lost nothing, and a node that has moved answers
 //! at another address.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use portolan_engine::{ClusterState, NodeAddr, NodeError, NodeId, Peer, Probe};
 
 use super::RoundInputs;
 use crate::model::{Cluster, Node};
-use crate::probed::ProbedShard;
+use crate::probed::{ProbeResult, ProbedShard};
 
 /// How long a master may be silent while it migrates slots: it does not answer while it moves a huge key.
 const MOVING: Duration = Duration::from_secs(30);
@@ -33,13 +33,18 @@ pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>)
     if let Some(objection) = peers_object(cluster, shard, &evidence.views, evidence.has_ended) {
         return Some(objection);
     }
-    if matches!(seen, Err(NodeError::Stranger(_))) {
+    if is_certain(seen) {
         return None;
     }
     let silence = health.silence(&master.id);
     let mut moving = inputs.observation.moving.iter();
     let is_moving = moving.any(|job| job.concerns(cluster, shard.index));
-    if cluster.uses_gossip() && is_moving && silence < MOVING && !evidence.has_ended {
+    if cluster.uses_gossip()
+        && is_moving
+        && silence < MOVING
+        && !evidence.has_ended
+        && !evidence.is_silent
+    {
         return Some("slots are moving from or to it, and it may be busy with a large key".into());
     }
     let (replica, _) = shard
@@ -51,6 +56,12 @@ pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>)
         replica.addr,
         HEARD.as_secs()
     ))
+}
+
+/// Whether the answer at a master's address shows that it serves nobody, whatever the other nodes hear of it.
+fn is_certain(seen: &ProbeResult) -> bool {
+    seen.as_ref()
+        .is_err_and(|error| matches!(error, NodeError::Stranger(_)) || error.is_stuck())
 }
 
 /// For how many whole seconds after their last contact a replica counts as hearing its master.
@@ -78,7 +89,7 @@ pub(crate) fn peers_object(
     has_ended: bool,
 ) -> Option<String> {
     let (master, here) = shard.master()?;
-    let is_certain = has_ended || matches!(here, Err(NodeError::Stranger(_)));
+    let is_certain = has_ended || is_certain(here);
     shard.answering().find_map(|(replica, _)| {
         let peers = views.get(&replica.id)?;
         let text = objection(cluster, shard.index, master, is_certain, peers)?;

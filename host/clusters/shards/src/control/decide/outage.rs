@@ -17,6 +17,9 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     for (planned, (node, seen)) in planned.iter_mut().zip(shard.nodes()) {
         planned.outage = outage(inputs, shard, node, seen);
     }
+    if inputs.cluster.uses_gossip() {
+        return fit_fences(inputs, shard, plan);
+    }
     // The fence of a master that is cut off, or has lost data, stays as it is.
     if let Some((master, Ok(probe))) = shard.master()
         && inputs.health.is_trusted(&master.id, probe)
@@ -27,6 +30,23 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             (None, Some(0)) => cluster.min_replicas = None,
             _ => cluster.fit_min_replicas(shard.index),
         }
+    }
+}
+
+/// The masters of a sharded cluster get their fences with each new version.
+fn fit_fences(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
+    let (before, cluster) = (inputs.cluster, &mut plan.cluster);
+    let is_lifted = before.min_replicas == Some(0)
+        && before
+            .nodes()
+            .all(|(_, node)| inputs.health.was_pushed(&node.id, before.version));
+    if is_lifted && cluster.settings.min_replicas_to_write.is_none() {
+        cluster.min_replicas = None;
+        return;
+    }
+    cluster.fit_min_replicas(shard.index);
+    if cluster.required_replicas(shard.index) != before.required_replicas(shard.index) {
+        cluster.bump_version();
     }
 }
 
@@ -42,7 +62,10 @@ fn outage(
             .evidence(shard)
             .votes
             .is_some_and(|it| it.is_majority());
+    let has_taken_over =
+        matches!(seen, Ok(probe) if probe.role == Role::Master && !probe.is_fenced);
     match seen {
+        _ if node.is_appointed() && !has_taken_over => node.outage,
         Err(NodeError::Stranger(_)) if is_agreed => Some(Outage::Stranger),
         Err(NodeError::Loading) if !is_master => Some(Outage::Behind),
         Err(_) if is_agreed && inputs.health.is_down(&node.id) => Some(Outage::Down),

@@ -13,6 +13,9 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     let Some((old, seen)) = shard.master().filter(|_| !cluster.mode.is_sharded()) else {
         return;
     };
+    if old.is_appointed() {
+        return;
+    }
     // It knows that it should be a replica, so it is no former master.
     let is_promoted = |probe: &Probe| {
         probe.role == Role::Master
@@ -44,11 +47,12 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         new.addr, shard.index, old.addr
     );
     plan.promote(shard.index, new, shared, text);
+    plan.cluster.confirm_master(&new.id);
     // What an old master that answers has beyond that is counted as it is demoted.
     let had = health
         .reading(&old.id)
         .filter(|_| seen.is_err())
-        .map(|it| it.sequence);
+        .map(|it| it.written);
     plan.events
         .extend(given_up(cluster.engine, shard.index, had, shared).1);
 }

@@ -28,6 +28,8 @@ pub(in crate::control) enum Repair {
     Hold,
     /// Keep it from taking writes until the next version.
     Fence,
+    /// Keep it from sending a copy of its data, or let it do so again.
+    Withhold(bool),
     /// Let it follow its master again.
     Release,
     /// Replace its data with a full copy.
@@ -112,6 +114,19 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
                 repairs.push((node.clone(), Repair::Hold));
                 continue;
             }
+            // A replica that is down cannot be held, and would copy it as soon as it has started.
+            let withholds = observation.holds.withholding.get(&node.id);
+            let may_overwrite = node.role == Role::Master
+                && master_state == MasterState::Suspect
+                && shard
+                    .replicas()
+                    .any(|(it, seen)| it.has_synced && seen.is_err());
+            if may_overwrite
+                && probe.is_some_and(|it| it.lineage.is_some() && withholds != Some(&it.process))
+            {
+                repairs.push((node.clone(), Repair::Withhold(true)));
+                continue;
+            }
             // What it takes now is lost if a replica replaces it.
             let is_fenced = observation.holds.fenced.contains_key(&node.id);
             if plan.unchecked.contains(&node.id) && !is_fenced && !cluster.uses_gossip() {
@@ -139,6 +154,12 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
                     continue;
                 }
                 Need::Nothing if is_held && may_follow => Repair::Release,
+                Need::Nothing
+                    if (withholds.is_some() || probe.is_withholding)
+                        && master_state == MasterState::Sound =>
+                {
+                    Repair::Withhold(false)
+                }
                 Need::Nothing if is_due_for_resync(inputs, shard, node, probe) => Repair::Resync,
                 Need::Nothing => continue,
             };

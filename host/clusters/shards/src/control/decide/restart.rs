@@ -1,13 +1,16 @@
 //! Checks a master that was restarted. It keeps its id and its slots, and may have less data: nothing, an old
 //! snapshot, or a log without its end. Its replicas would copy that, so they are held until it is checked.
 //!
-//! A master whose history went back has failed, and the replica with the most data replaces it at once. No vote is
-//! needed: the evidence is what the nodes have said, not their silence.
+//! A master whose history went back, or that cannot show that it has all that a replica has, has failed. The replica
+//! with the most data replaces it at once. No vote is needed: the evidence is what the nodes have said, not their silence.
+
+mod lineage;
 
 use std::cmp::Reverse;
 
-use portolan_engine::{ClusterState, Lineage, LogComparison, NodeError, Probe, Role};
+use portolan_engine::{ClusterState, LogComparison, NodeError, Probe, Role};
 
+use self::lineage::{Amount, Restarted};
 use super::failover::SWITCHED_OFF;
 use super::{RoundInputs, RoundPlan, given_up, is_barred};
 use crate::control::health::DataReading;
@@ -24,8 +27,7 @@ const PADDING: u64 = 50_000;
 struct ReplicaAhead<'a> {
     node: &'a Node,
     probe: &'a Probe,
-    /// How many, at least, and their unit.
-    missing: (u64, &'static str),
+    missing: Amount,
     /// The sequence number up to which both have the same history; 0 if that is not known.
     shared: u64,
 }
@@ -46,7 +48,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     }
     let known = inputs.health.reading(&master.id);
-    let lost = known.and_then(|known| lost_since(known, probe));
+    let lost = known.and_then(|known| lost_since(known, probe, restarted(inputs, shard)));
     let replica_ahead = |replica| replica_ahead(inputs, shard, (probe, known), replica);
     // One that was never seen with all data still has more than a master that is known to have lost some.
     let has_more = |theirs: &Probe| {
@@ -82,8 +84,34 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     if !is_accepted && !in_time.is_empty() {
         return replace(inputs, shard, (master, probe), &in_time, plan);
     }
+    // What was found while a replica was down stands, whatever new writes have hidden since.
+    let earlier = shard
+        .shard
+        .loss
+        .as_ref()
+        .filter(|it| it.kept_by.is_some() && probe.lineage.is_some());
+    let earlier = earlier.map(|it| (it.count, if it.unit == "keys" { "keys" } else { "bytes" }));
+    let most = earlier.or(late.iter().map(|it| it.missing).chain(lost).max());
+    if let Some(amount) =
+        most.filter(|_| !is_accepted && probe.lineage.is_some() && inputs.is_upgraded)
+        && let Some((keeper, _)) = shard
+            .replicas()
+            .find(|(it, seen)| it.has_synced && matches!(seen, Err(NodeError::Unreachable(_))))
+    {
+        let what = format!(
+            "came back with less data, and {} may have the rest",
+            keeper.addr
+        );
+        return refuse(
+            inputs,
+            shard,
+            (keeper, amount),
+            &what,
+            "that replica is down",
+            plan,
+        );
+    }
     plan.trusted.push((master.id.clone(), probe.into()));
-    let most = late.iter().map(|it| it.missing).chain(lost).max();
     let diverged = late.iter().chain(&in_time).map(|it| it.node);
     let silent = shard
         .replicas()
@@ -106,6 +134,15 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         for node in diverged.chain(doubtful.map(|(node, _)| node)) {
             plan.cluster.change_node(&node.id, Node::require_resync);
         }
+    }
+    if let Some(loss) = shard
+        .shard
+        .loss
+        .as_ref()
+        .filter(|_| is_accepted && earlier.is_some())
+    {
+        plan.events
+            .push(writes_lost(shard.index, &loss.amount(), &loss.reason));
     }
     let Some((count, unit)) = most.filter(|_| !is_accepted) else {
         return;
@@ -179,18 +216,27 @@ fn replace(
     let Some(best) = ahead.iter().rev().max_by_key(|it| {
         (
             is_fit(it),
+            !inputs.is_unfit(shard, it.node),
             it.probe.sequence,
             Reverse(shard.preference(it.node, it.probe)),
         )
     }) else {
         return;
     };
-    let (count, unit) = best.missing;
-    let what = format!(
-        "came back without at least {count} {unit} that {} has",
-        best.node.addr
-    );
-    let lead = probe.sequence.saturating_sub(best.probe.sequence);
+    let what = match best.missing {
+        (0, _) => format!(
+            "came back, and cannot show that it has all that {} has",
+            best.node.addr
+        ),
+        (count, unit) => format!(
+            "came back without at least {count} {unit} that {} has",
+            best.node.addr
+        ),
+    };
+    let lead = match restarted(inputs, shard) {
+        Some(restarted) => restarted.taken(),
+        None => probe.sequence.saturating_sub(best.probe.sequence),
+    };
     let refusal = if !options.automatic_failover {
         Some(SWITCHED_OFF)
     } else if best.node.is_drained {
@@ -204,39 +250,38 @@ fn replace(
     {
         Some("it has taken more writes since than failover_max_lag allows to give up")
     } else {
-        None
+        inputs
+            .evidence(shard)
+            .blockers
+            .get(&best.node.id)
+            .map(String::as_str)
     };
     if let Some(refusal) = refusal {
-        let text = format!(
-            "{}, the master of shard {index}, {what}, and is not replaced: {refusal}",
-            master.addr
+        return refuse(
+            inputs,
+            shard,
+            (best.node, best.missing),
+            &what,
+            refusal,
+            plan,
         );
-        if inputs.is_upgraded
-            && shard
-                .shard
-                .loss
-                .as_ref()
-                .is_none_or(|it| it.kept_by.is_none())
-        {
-            plan.cluster.shards[index].loss = Some(Loss {
-                kept_by: Some(best.node.addr.clone()),
-                ..Loss::new(
-                    count,
-                    unit,
-                    format!("its master {} came back with less data", master.addr),
-                )
-            });
-        }
-        plan.notices.push((EventKind::FailoverRefused, text));
-        return;
     }
-    let known = inputs.health.reading(&master.id).map(|it| it.sequence);
-    let had = known.max(ahead.iter().map(|it| it.probe.sequence).max());
+    let known = inputs
+        .health
+        .reading(&master.id)
+        .and_then(|it| it.goal_for(best.probe));
+    let others = ahead.iter().map(|it| it.probe.written());
+    let had = known.max(others.filter(|theirs| *theirs > best.probe.sequence).max());
     let (given_up, lost) = given_up(cluster.engine, index, had, best.probe.sequence);
-    let text = format!(
-        "{} takes over shard {index} from {}, which came back with less data{given_up}",
-        best.node.addr, master.addr
-    );
+    let (new, old) = (&best.node.addr, &master.addr);
+    let text = match best.missing {
+        (0, _) => format!(
+            "{new} takes over shard {index} from {old}, which came back and cannot prove its data{given_up}"
+        ),
+        _ => format!(
+            "{new} takes over shard {index} from {old}, which came back with less data{given_up}"
+        ),
+    };
     plan.promote(index, best.node, best.probe.sequence, text);
     plan.events.extend(lost);
     match &probe.lineage {
@@ -254,64 +299,81 @@ fn replace(
             }
         }
         Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
-        Some(lineage) if !lineage.is_logged && lineage.unsaved > 0 => {
-            let cause = format!(
-                "{} took them after it came back with less data",
-                master.addr
-            );
-            let amount = format!("at least {} writes", lineage.unsaved);
-            plan.events.push(writes_lost(index, &amount, &cause));
+        Some(_) => {
+            let writes = inputs.evidence(shard).since_start.map_or(0, |it| it.writes);
+            let cause = format!("{} took them after it came back", master.addr);
+            let amount = format!("at least {writes} writes");
+            plan.events
+                .extend((writes > 0).then(|| writes_lost(index, &amount, &cause)));
         }
-        Some(_) => {}
     }
 }
 
-/// Up to which sequence number a restarted Redis or Valkey master has the history `id`. None if it has read an
-/// append-only file, which does not say.
-fn retained(master: &Lineage, id: &str) -> Option<u64> {
-    let parent = master.parent.as_ref().filter(|(parent, _)| parent == id);
-    (!master.is_logged).then(|| parent.map_or(0, |(_, sequence)| *sequence))
-}
-
-/// How many keys a restarted master lacks. Those that expire may have done so meanwhile, unless it has loaded nothing.
-fn fewer_keys(other: &Lineage, master: &Lineage) -> u64 {
-    let lasting = |it: &Lineage| it.keys.saturating_sub(it.expiring);
-    match master.keys == 0 && !master.is_logged && master.parent.is_none() {
-        true => other.keys,
-        false => lasting(other).saturating_sub(lasting(master)),
-    }
-}
-
-/// By how many bytes a master's append-only file has become shorter.
-fn cut_off(was: &Lineage, is: &Lineage) -> Option<u64> {
-    was.log_bytes?
-        .checked_sub(is.log_bytes?)
-        .filter(|bytes| *bytes > 0)
-}
-
-/// How much a master has lost since its last reading, at least, and the unit.
-fn lost_since(known: &DataReading, now: &Probe) -> Option<(u64, &'static str)> {
-    let lost = match (&known.lineage, &now.lineage) {
-        (_, None) => (known.sequence.saturating_sub(now.sequence), "writes"),
-        (None, Some(_)) => return None,
-        (Some(was), Some(is)) => {
-            let keys = (fewer_keys(was, is), "keys");
-            match retained(is, &was.id) {
-                // Keys expire and are deleted, and a log is rewritten. Both at once are a loss.
-                None if cut_off(was, is).is_some() => (was.keys.saturating_sub(is.keys), "keys"),
-                None if keys.0 * 2 > was.keys => keys,
-                None => return None,
-                Some(retained) if retained > 0 && retained >= known.sequence => return None,
-                // Pings move the offset, too. A snapshot that was saved on the way down has all writes.
-                Some(_) if keys.0 > 0 && (keys.0 * 2 > was.keys || was.unsaved > 0) => keys,
-                Some(retained) if was.unsaved > 0 && was.keys > 0 => {
-                    (known.sequence.saturating_sub(retained), "bytes")
-                }
-                Some(_) => return None,
-            }
-        }
+/// The master stays, and is not trusted. So `keeper` keeps its data until an operator decides.
+fn refuse(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+    (keeper, (count, unit)): (&Node, Amount),
+    what: &str,
+    refusal: &str,
+    plan: &mut RoundPlan,
+) {
+    let (Some(master), index) = (shard.shard.master(), shard.index) else {
+        return;
     };
-    Some(lost).filter(|(count, _)| *count > 0)
+    if inputs.is_upgraded
+        && shard
+            .shard
+            .loss
+            .as_ref()
+            .is_none_or(|it| it.kept_by.is_none())
+    {
+        let reason = match count {
+            0 => format!(
+                "its master {} came back and cannot prove its data",
+                master.addr
+            ),
+            _ => format!("its master {} came back with less data", master.addr),
+        };
+        plan.cluster.shards[index].loss = Some(Loss {
+            kept_by: Some(keeper.addr.clone()),
+            ..Loss::new(count, unit, reason)
+        });
+    }
+    let text = format!(
+        "{}, the master of shard {index}, {what}, and is not replaced: {refusal}",
+        master.addr
+    );
+    plan.notices.push((EventKind::FailoverRefused, text));
+}
+
+/// How much a master has lost since its last reading.
+fn lost_since(
+    known: &DataReading,
+    now: &Probe,
+    restarted: Option<Restarted<'_>>,
+) -> Option<Amount> {
+    match restarted {
+        Some(restarted) => restarted.lost(),
+        None => Some((known.sequence.saturating_sub(now.sequence), "writes"))
+            .filter(|(count, _)| *count > 0),
+    }
+}
+
+/// A master of Redis or Valkey; none for Kvrocks.
+fn restarted<'a>(inputs: &'a RoundInputs<'_>, shard: ProbedShard<'a>) -> Option<Restarted<'a>> {
+    let (master, seen) = shard.master()?;
+    let mut moving = inputs.observation.moving.iter();
+    let is_moving = moving.any(|job| job.concerns(inputs.cluster, shard.index));
+    Some(Restarted {
+        now: seen.as_ref().ok()?.lineage.as_ref()?,
+        known: inputs.health.reading(&master.id),
+        since_start: inputs.evidence(shard).since_start,
+        has_migrated: is_moving
+            || inputs
+                .health
+                .had_other_slots(&master.id, &shard.shard.slots),
+    })
 }
 
 fn replica_ahead<'a>(
@@ -320,27 +382,20 @@ fn replica_ahead<'a>(
     (master, known): (&Probe, Option<&DataReading>),
     (node, probe): (&'a Node, &'a Probe),
 ) -> Option<ReplicaAhead<'a>> {
-    let (missing, shared) = match (&master.lineage, &probe.lineage) {
-        (Some(ours), Some(theirs)) => {
-            // A source logs that it has deleted migrated keys before its replicas hear of it.
-            let mut moving = inputs.observation.moving.iter();
-            let was = known.and_then(|known| known.lineage.as_ref());
-            let has_grown =
-                was.is_some_and(|was| was.log_bytes.is_some() && ours.log_bytes > was.log_bytes);
-            if has_grown && moving.any(|job| job.concerns(inputs.cluster, shard.index)) {
-                return None;
-            }
+    let (missing, shared) = match restarted(inputs, shard).zip(probe.lineage.as_ref()) {
+        Some((restarted, theirs)) => {
             // A master that was started as a replica has kept the history of its snapshot.
             let is_same = !inputs.cluster.mode.is_sharded()
                 && master.role == Role::Slave
-                && ours.id == theirs.id;
+                && restarted.now.id == theirs.id;
             let missing = match is_same {
-                true => Some((probe.sequence.saturating_sub(master.sequence), "bytes")),
-                false => more_by_lineage((ours, known), (theirs, probe.sequence)),
+                true => Some((probe.sequence.saturating_sub(master.sequence), "bytes"))
+                    .filter(|it| it.0 > 0),
+                false => restarted.lacks(probe),
             };
             (missing.filter(|_| !probe.is_linked)?, 0)
         }
-        _ => {
+        None => {
             // Until a replica has caught up after a failover, it may have writes of the master before.
             let is_current = node.synced_at >= shard.shard.forks.newest()
                 || shard.shard.replaced.is_none()
@@ -362,38 +417,10 @@ fn replica_ahead<'a>(
             }
         }
     };
-    (missing.0 > 0).then_some(ReplicaAhead {
+    (missing.0 > 0 || probe.lineage.is_some()).then_some(ReplicaAhead {
         node,
         probe,
         missing,
         shared,
     })
-}
-
-/// How much a Redis or Valkey replica has that its restarted master lacks, and the unit.
-fn more_by_lineage(
-    (master, known): (&Lineage, Option<&DataReading>),
-    (replica, sequence): (&Lineage, u64),
-) -> Option<(u64, &'static str)> {
-    let keys = Some((fewer_keys(replica, master), "keys")).filter(|(more, _)| *more > 0);
-    if replica.id == master.id {
-        return None;
-    }
-    let Some((had, was)) = known.and_then(|it| Some((it.sequence, it.lineage.as_ref()?))) else {
-        return keys.filter(|_| master.keys == 0);
-    };
-    // A replica that has been away for long has other keys, and they are not newer.
-    let is_current = sequence >= had || master.keys * 2 < was.keys;
-    let by_either = retained(master, &replica.id).max(retained(master, &was.id));
-    match by_either {
-        None => {
-            let cut_off = cut_off(was, master).filter(|_| sequence >= had);
-            keys.filter(|_| is_current)
-                .or(cut_off.map(|bytes| (bytes, "bytes")))
-        }
-        Some(0) if replica.keys == 0 && master.keys == 0 => None,
-        Some(retained) if sequence > retained => keys.or(Some((sequence - retained, "bytes"))),
-        Some(0) => keys,
-        Some(_) => None,
-    }
 }

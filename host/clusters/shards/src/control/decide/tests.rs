@@ -5,7 +5,8 @@ mod placement;
 use std::time::Duration;
 
 use portolan_engine::{
-    ClusterState, EngineKind, Lineage, LogComparison, NodeError, Probe, Role, WriteRefusal,
+    ClusterState, EngineKind, Lineage, LogComparison, NodeError, Probe, Role, SinceStart,
+    WriteRefusal,
 };
 use tokio::time::Instant;
 
@@ -21,6 +22,7 @@ struct Leader {
     options: ShardsOptions,
     now: Instant,
     comparison: Option<LogComparison>,
+    since_start: SinceStart,
     /// Whether a master that does not answer here listens, and the other voters reach it.
     is_reached_by_others: bool,
 }
@@ -44,6 +46,7 @@ impl Leader {
             options: ShardsOptions::default(),
             now,
             comparison: None,
+            since_start: SinceStart::default(),
             is_reached_by_others: false,
         }
     }
@@ -71,6 +74,7 @@ impl Leader {
                     .is_down(&master.id)
                     .then_some(DownVotes { down, voters: 3 }),
                 comparisons: compared.collect(),
+                since_start: Some(self.since_start),
                 ..Evidence::default()
             }
         });
@@ -237,18 +241,23 @@ fn a_redis_master_is_judged_by_what_it_has_loaded() {
             (it.cluster_state, it.lineage) = (ClusterState::Gossip, Some(lineage))
         })
     };
-    let is_replaced = |log_bytes, loaded: Lineage| {
+    let is_replaced_after = |log_bytes, loaded: Lineage, streamed: u64, writes| {
         let mut cluster = cluster(1, 2);
         cluster.engine = EngineKind::Redis;
         let mut leader = Leader::new(cluster);
+        leader.since_start.writes = writes;
         let old = || lineage("old", 50, log_bytes);
         leader.round(&[
             says(master("first", 900), old()),
             says(replica(true, 900), old()),
         ]);
-        leader.round(&[says(master("second", 0), loaded), says(held(900), old())]);
+        leader.round(&[
+            says(master("second", 0), loaded),
+            says(held(900 + streamed), old()),
+        ]);
         leader.master() == 2
     };
+    let is_replaced = |log_bytes, loaded| is_replaced_after(log_bytes, loaded, 0, 0);
     let snapshot = |up_to| Lineage {
         parent: Some(("old".into(), up_to)),
         ..lineage("new", 50, None)
@@ -259,6 +268,20 @@ fn a_redis_master_is_judged_by_what_it_has_loaded() {
     assert!(!is_replaced(Some(999), lineage("new", 50, Some(999))));
     assert!(is_replaced(Some(999), lineage("new", 50, Some(800))));
     assert!(is_replaced(Some(999), lineage("new", 49, Some(999))));
+
+    // The replica has got 100 bytes since the last probe.
+    let stays = |grown: u64, writes| {
+        !is_replaced_after(
+            Some(999),
+            lineage("new", 50, Some(999 + grown)),
+            100,
+            writes,
+        )
+    };
+    assert!(stays(100, 0) && stays(130, 0));
+    assert!(stays(86, 0), "one ping is not logged");
+    assert!(!stays(99, 0) && !stays(60, 0));
+    assert!(!stays(130, 1), "its own write may hide a gap");
 }
 
 #[test]

@@ -42,6 +42,8 @@ pub(super) enum NextStep {
         to: usize,
         keys: Option<u64>,
     },
+    /// So many keys existed at both ends with different values.
+    Conflicts(u64),
     /// This attempt has failed.
     Retry(String),
     /// No further attempt can help.
@@ -97,7 +99,21 @@ impl Migrator<'_> {
         };
         let ends = Endpoints { transfer, from, to };
         let engine = self.nodes.engine(cluster);
+        // No key moves before this has succeeded: it might overwrite one that has moved already.
+        let reopened = engine.reopen(&ends.transfer).await;
         let next = match job.state {
+            _ if let Ok(conflicts @ 1..) = reopened => return NextStep::Conflicts(conflicts),
+            JobState::Starting | JobState::Running
+                if let Err(NodeError::Refused(reason)) = &reopened =>
+            {
+                NextStep::Retry(format!("{}: {reason}", source.addr))
+            }
+            state
+                if state.is_under_way()
+                    && let Err(error) = reopened =>
+            {
+                NextStep::Wait(format!("{} or {} {error}", source.addr, target.addr))
+            }
             JobState::Queued => self.prepare(cluster, job, &ends).await,
             JobState::Starting => self.start(cluster, job, &ends).await,
             JobState::Cancelling => stop(engine, &ends, JobState::Cancelled).await,
@@ -149,6 +165,9 @@ impl Migrator<'_> {
                 return NextStep::Postpone(reason);
             }
         }
+        if let Some(reason) = self.unready(cluster, *to).await {
+            return NextStep::Postpone(reason);
+        }
         if let Some(reason) = self.lacks_replica(cluster, job, *to).await {
             return NextStep::Postpone(reason);
         }
@@ -187,6 +206,9 @@ impl Migrator<'_> {
                 engine
                     .persist_topology(&ends.transfer.source, false)
                     .await?;
+            }
+            if engine.forgets_open_slots(&ends.transfer.source).await? {
+                self.keep_replicas_from_elections(cluster, ends.from).await;
             }
             engine.migrate(&ends.transfer).await
         };

@@ -6,7 +6,7 @@
 
 use portolan_consensus::Txn;
 use portolan_consensus::documents::Stored;
-use portolan_engine::MigrationState;
+use portolan_engine::{MigrationState, Role};
 
 use super::Migrator;
 use super::next::NextStep;
@@ -24,6 +24,30 @@ impl Migrator<'_> {
         let master = cluster.shards[index].master()?;
         let probe = self.nodes.probe(cluster, master).await.ok()?;
         unchecked(self.store, self.cluster_ref, master, &probe).await
+    }
+
+    /// The reason to wait if the master of a shard serves no client yet, as in the first seconds of a new shard.
+    pub(super) async fn unready(&self, cluster: &Cluster, index: usize) -> Option<String> {
+        let master = cluster.shards[index]
+            .master()
+            .filter(|_| cluster.uses_gossip())?;
+        let probe = self.nodes.probe(cluster, master).await.ok()?;
+        probe
+            .is_cluster_down
+            .then(|| format!("its target {} answers CLUSTERDOWN", master.addr))
+    }
+
+    /// A replica that the nodes elected would serve a half-moved slot as if it had all of its keys. Portolan tells it
+    /// better as it takes over. The pushes undo this after the migration.
+    pub(super) async fn keep_replicas_from_elections(&self, cluster: &Cluster, index: usize) {
+        let nodes = cluster.shards[index].nodes.iter();
+        for replica in nodes.filter(|it| it.role == Role::Slave && self.store.is_upgraded()) {
+            // If it is elected all the same, the keys that clients write anew are counted.
+            let _ = self
+                .nodes
+                .keep_from_elections(self.cluster_ref, cluster, replica, true)
+                .await;
+        }
     }
 
     /// The master of a shard as it is now; none if it does not answer, or nothing depends on that.

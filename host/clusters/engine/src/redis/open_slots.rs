@@ -1,0 +1,201 @@
+//! Keeps a slot that is half moved in order when its source is replaced.
+//!
+//! The replicas of Redis do not hear that a slot is *migrating*. A successor without that mark tells clients that the
+//! keys which have moved do not exist, and lets them create these anew. And a target ignores what the other nodes say
+//! about a slot that it imports, so it goes on waiting for the old source.
+
+use futures_util::future::join_all;
+use redis::{Cmd, Pipeline, Value};
+use tokio::time::timeout;
+
+use super::Redis;
+use super::promote::PING;
+use super::view::GossipView;
+use crate::keyslot::tag_of;
+use crate::link::command;
+use crate::migration::{CONFLICT_PREFIX, Transfer};
+use crate::names::NodeId;
+use crate::node::{NodeAccess, NodeError};
+use crate::slots::SlotRange;
+use crate::topology::{Pushed, Role, Topology};
+
+/// How many keys one request asks about.
+const KEYS_AT_ONCE: usize = 1_000;
+
+impl Redis {
+    /// The commands that mark the slots of a replica's master which other masters are importing.
+    pub(super) async fn marks_for(&self, replica: &NodeAccess, view: &GossipView) -> Vec<Cmd> {
+        let Some(old) = view.me().master.as_ref().and_then(|id| view.get(id)) else {
+            return vec![];
+        };
+        let others = view
+            .entries
+            .iter()
+            .filter(|it| it.role == Role::Master && it.id != old.id && it.is_there());
+        let asked = others.map(|other| async move {
+            let access = replica.to(other.addr.as_ref()?);
+            let theirs = timeout(PING, self.view_of(&access, &other.id))
+                .await
+                .ok()?
+                .ok()?;
+            let mark = |slot| set_slot(slot, "MIGRATING", &other.id);
+            Some(Vec::from_iter(
+                theirs.me().importing.common(&old.slots).iter().map(mark),
+            ))
+        });
+        join_all(asked)
+            .await
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect()
+    }
+
+    /// Tells a master who owns the slots that it imports, where their owner has been replaced.
+    pub(super) async fn follow_sources(
+        &self,
+        node: &NodeAccess,
+        view: &GossipView,
+        topology: &Topology,
+    ) -> Result<Pushed, NodeError> {
+        let mut pushed = Pushed::Unchanged;
+        for slot in view.me().importing.iter() {
+            let range = SlotRange::single(slot);
+            let mut members = topology.members.iter();
+            let owner = members.find(|it| range.is_some_and(|range| it.slots.contains(range)));
+            if let Some(owner) = owner
+                && self.name_source(node, view, slot, &owner.id).await?
+            {
+                pushed = Pushed::Changed;
+            }
+        }
+        Ok(pushed)
+    }
+
+    /// Returns whether the target had to be told.
+    async fn name_source(
+        &self,
+        target: &NodeAccess,
+        view: &GossipView,
+        slot: u16,
+        source: &NodeId,
+    ) -> Result<bool, NodeError> {
+        let me = &view.me().id;
+        let is_master = view.get(source).is_some_and(|it| it.role == Role::Master);
+        if !is_master || source == me || view.owner(slot).is_some_and(|it| it == source || it == me)
+        {
+            return Ok(false);
+        }
+        let mut commands = Pipeline::new();
+        commands.add_command(set_slot(slot, "NODE", source));
+        commands.add_command(set_slot(slot, "IMPORTING", source));
+        self.links
+            .ask_all::<Value>(target, &commands)
+            .await
+            .map(|_| true)
+    }
+
+    /// See [`Engine::reopen`](crate::Engine::reopen).
+    pub(super) async fn reopen_slots(&self, transfer: &Transfer) -> Result<u64, NodeError> {
+        let (source, target) = self.both_views(transfer).await?;
+        let open = target
+            .me()
+            .importing
+            .common(&transfer.slots.into())
+            .common(&source.me().slots);
+        for slot in open.iter() {
+            self.name_source(&transfer.target, &target, slot, &transfer.source_id)
+                .await?;
+        }
+        let mut conflicts = 0;
+        for slot in open.without(&source.me().migrating).iter() {
+            let mut list = command(&["CLUSTER", "GETKEYSINSLOT"]);
+            let moved: Vec<Vec<u8>> = self
+                .slow_links
+                .ask(&transfer.target, list.arg(slot).arg(i32::MAX))
+                .await?;
+            if moved.is_empty() {
+                continue;
+            }
+            // First, so that no further key is created anew.
+            let mark = set_slot(slot, "MIGRATING", &transfer.target_id);
+            self.links.ask::<Value>(&transfer.source, &mark).await?;
+            match self.set_conflicts_aside(transfer, slot, &moved).await {
+                Ok(count) => conflicts += count,
+                Err(error) => {
+                    // With the mark, the source's copies would replace the originals.
+                    let _ = self
+                        .execute(
+                            &transfer.source,
+                            &["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"],
+                        )
+                        .await;
+                    return Err(error);
+                }
+            }
+        }
+        Ok(conflicts)
+    }
+
+    /// Moves those of the keys that the source has, too, to other names at the target. Returns how many had other values.
+    async fn set_conflicts_aside(
+        &self,
+        transfer: &Transfer,
+        slot: u16,
+        moved: &[Vec<u8>],
+    ) -> Result<u64, NodeError> {
+        let prefix = format!("{{{}}}{CONFLICT_PREFIX}", tag_of(slot..=slot));
+        let mut conflicts = 0;
+        for keys in moved.chunks(KEYS_AT_ONCE) {
+            let mut exist = Pipeline::new();
+            for key in keys {
+                exist.cmd("EXISTS").arg(key);
+            }
+            // For a key that it does not have, the source answers with a redirection.
+            let answers: Vec<Value> = self
+                .links
+                .ask_all(&transfer.source, exist.ignore_errors())
+                .await?;
+            for (key, _) in keys
+                .iter()
+                .zip(answers)
+                .filter(|(_, answer)| *answer == Value::Int(1))
+            {
+                let mut read = Pipeline::new();
+                read.cmd("DUMP").arg(key).cmd("PTTL").arg(key);
+                let (theirs, ttl_ms): (Vec<u8>, i64) =
+                    self.slow_links.ask_all(&transfer.source, &read).await?;
+                let mut read = Pipeline::new();
+                read.cmd("ASKING").ignore().cmd("DUMP").arg(key);
+                let (original,): (Option<Vec<u8>>,) =
+                    self.slow_links.ask_all(&transfer.target, &read).await?;
+                if original.is_none_or(|it| it == theirs) {
+                    continue;
+                }
+                let mut keep = Pipeline::new();
+                keep.cmd("ASKING")
+                    .cmd("RESTORE")
+                    .arg([prefix.as_bytes(), key].concat());
+                keep.arg(ttl_ms.max(0)).arg(theirs).arg("REPLACE");
+                self.slow_links
+                    .ask_all::<Value>(&transfer.target, &keep)
+                    .await?;
+                self.links
+                    .ask::<Value>(&transfer.source, command(&["DEL"]).arg(key))
+                    .await?;
+                conflicts += 1;
+            }
+        }
+        Ok(conflicts)
+    }
+}
+
+fn set_slot(slot: u16, state: &str, node: &NodeId) -> Cmd {
+    command(&[
+        "CLUSTER",
+        "SETSLOT",
+        &slot.to_string(),
+        state,
+        node.as_str(),
+    ])
+}

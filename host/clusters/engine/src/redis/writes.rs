@@ -1,0 +1,73 @@
+//! Tells the writes of a node from the rest of its replication stream, which also has pings and messages.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::Redis;
+use crate::info::{command_calls, number};
+use crate::names::NodeAddr;
+use crate::node::{NodeAccess, NodeError, Probe, SinceStart};
+
+/// What changes with every write: the process, its keys, the size of its log, and its count of unsaved changes.
+type DataState = (Option<String>, u64, Option<u64>, u64);
+
+/// The state of each node's data, and the sequence number at which that was first seen. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct LastWrites(Arc<Mutex<HashMap<NodeAddr, (DataState, u64)>>>);
+
+impl LastWrites {
+    /// Notes a probe, and returns its [`Probe::last_write`].
+    pub(super) fn note(&self, addr: &NodeAddr, probe: &Probe) -> Option<u64> {
+        let data = probe.lineage.as_ref()?;
+        let state = (
+            probe.process.clone(),
+            data.keys,
+            data.log_bytes,
+            data.unsaved,
+        );
+        let mut all = self.0.lock();
+        match all.get(addr) {
+            Some((known, since)) if *known == state && *since <= probe.sequence => Some(*since),
+            _ => {
+                all.insert(addr.clone(), (state, probe.sequence));
+                None
+            }
+        }
+    }
+}
+
+impl Redis {
+    pub(super) async fn count_since_start(
+        &self,
+        node: &NodeAccess,
+    ) -> Result<SinceStart, NodeError> {
+        let (info, writing) = tokio::join!(
+            self.ask::<String>(node, &["INFO", "all"]),
+            self.ask::<HashSet<String>>(node, &["ACL", "CAT", "write"])
+        );
+        let info = info?;
+        // Without the list, any command may have written, but for those of Portolan and of replicas.
+        let is_writing = |name: &str| match &writing {
+            Ok(writing) => writing.contains(name),
+            Err(_) => !NEVER_WRITING.contains(&name.split('|').next().unwrap_or(name)),
+        };
+        let sum = |names: [&str; 2]| {
+            names
+                .iter()
+                .filter_map(|it| number::<u64>(&info, it))
+                .sum::<u64>()
+        };
+        Ok(SinceStart {
+            writes: command_calls(&info, is_writing),
+            dropped_keys: sum(["expired_keys", "evicted_keys"]),
+            was_followed: sum(["sync_full", "sync_partial_ok"]) > 0,
+        })
+    }
+}
+
+const NEVER_WRITING: [&str; 12] = [
+    "acl", "auth", "client", "cluster", "config", "info", "multi", "ping", "psync", "pubsub",
+    "replconf", "slaveof",
+];

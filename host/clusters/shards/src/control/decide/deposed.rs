@@ -1,0 +1,66 @@
+//! Counts what a master of a Redis or Valkey cluster has taken after it was replaced.
+//!
+//! It hears of its successor from the other nodes, and drops those writes without asking Portolan. They can be counted
+//! while it waits for its full copy. After that, only the copy shows that there may have been some.
+
+use portolan_engine::{NodeError, Probe, SHORTEST_WRITE};
+
+use super::{RoundInputs, RoundPlan};
+use crate::events::{UNKNOWN_AMOUNT, writes_lost};
+use crate::probed::ProbedShard;
+
+/// Notes that the master of a shard, which is being replaced, may go on from the sequence number `shared`.
+pub(super) fn expect(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+    shared: u64,
+    plan: &mut RoundPlan,
+) {
+    let Some((master, seen)) = shard.master() else {
+        return;
+    };
+    let has_ended = inputs.evidence(shard).has_ended
+        || matches!(seen, Err(NodeError::Stranger(_) | NodeError::Loading));
+    if inputs.cluster.uses_gossip() && inputs.is_upgraded && !has_ended {
+        plan.cluster.doubt_history(&master.id, shared, true);
+    }
+}
+
+/// `data` removes the note in the same round.
+pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
+    for (node, probe) in shard.answering().filter(|_| inputs.cluster.uses_gossip()) {
+        let was_restarted = inputs
+            .health
+            .process_as_master(&node.id)
+            .is_some_and(|it| Some(it) != probe.process.as_ref());
+        let shared = node.shared_up_to.filter(|_| !was_restarted);
+        if let Some(amount) = shared.and_then(|shared| own_writes(inputs, shard, probe, shared)) {
+            let cause = format!("{} went on as a master after it was replaced", node.addr);
+            plan.events.push(writes_lost(shard.index, &amount, &cause));
+        }
+    }
+}
+
+fn own_writes(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+    probe: &Probe,
+    shared: u64,
+) -> Option<String> {
+    let own = probe.lineage.as_ref()?;
+    let successor = inputs
+        .health
+        .reading(&shard.shard.master()?.id)
+        .and_then(|it| it.lineage.as_ref());
+    let has_joined =
+        probe.is_linked || successor.is_some_and(|it| it.id == own.id && it.parent.is_some());
+    if has_joined {
+        // A full copy leaves no parent, and a node that has nothing of its own needs none.
+        return own.parent.is_none().then(|| UNKNOWN_AMOUNT.to_owned());
+    }
+    if probe.sequence < shared {
+        return Some(UNKNOWN_AMOUNT.to_owned());
+    }
+    let bytes = probe.written().saturating_sub(shared);
+    (bytes >= SHORTEST_WRITE).then(|| format!("up to {bytes} bytes"))
+}

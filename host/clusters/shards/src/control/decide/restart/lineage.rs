@@ -1,0 +1,122 @@
+//! What the probes of Redis and Valkey say about the data of a master that was restarted.
+//!
+//! A snapshot names the history that it is of, and how far it goes. An append-only file does not. But it gets the same
+//! writes as the replicas, so its size proves what it has, as long as the new process has added nothing.
+
+use portolan_engine::{Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SinceStart};
+
+use crate::control::health::DataReading;
+
+/// How much is missing, at least, and the unit. The count is 0 if something may be missing.
+pub(super) type Amount = (u64, &'static str);
+
+const IN_DOUBT: Amount = (0, "writes");
+
+/// A master that was restarted.
+#[derive(Clone, Copy)]
+pub(super) struct Restarted<'a> {
+    pub(super) now: &'a Lineage,
+    /// The last reading of the process before.
+    pub(super) known: Option<&'a DataReading>,
+    pub(super) since_start: Option<SinceStart>,
+    /// Whether a migration may have taken keys from it since that reading.
+    pub(super) has_migrated: bool,
+}
+
+impl Restarted<'_> {
+    /// How much it has lost since its last reading.
+    pub(super) fn lost(self) -> Option<Amount> {
+        let (known, is) = (self.known?, self.now);
+        let was = known.lineage.as_ref()?;
+        let keys = (self.fewer_keys(was), "keys");
+        let lost = match self.retained(&was.id) {
+            // Keys expire and are deleted, and a log is rewritten. Both at once are a loss.
+            None if self.cut_off(was).is_some() => (was.keys.saturating_sub(is.keys), "keys"),
+            None if keys.0 * 2 > was.keys && !self.has_migrated => keys,
+            None => return None,
+            Some(retained) if retained > 0 && retained >= known.written => return None,
+            // Pings move the offset, too. A snapshot that was saved on the way down has all writes.
+            Some(_) if keys.0 > 0 && (keys.0 * 2 > was.keys || was.unsaved > 0) => keys,
+            Some(retained) if was.unsaved > 0 && was.keys > 0 => {
+                (known.written.saturating_sub(retained), "bytes")
+            }
+            Some(_) => return None,
+        };
+        let is_inflated = self.has_migrated && lost.1 == "keys";
+        (lost.0 > 0).then_some(if is_inflated { IN_DOUBT } else { lost })
+    }
+
+    /// How much a replica has that it lacks, or cannot show that it has.
+    pub(super) fn lacks(self, replica: &Probe) -> Option<Amount> {
+        let (theirs, sequence) = (replica.lineage.as_ref()?, replica.sequence);
+        let keys = Some((self.fewer_keys(theirs), "keys")).filter(|(more, _)| *more > 0);
+        if theirs.id == self.now.id {
+            return None;
+        }
+        let Some((known, was)) = self.known.and_then(|it| Some((it, it.lineage.as_ref()?))) else {
+            return keys.filter(|_| self.now.keys == 0);
+        };
+        let has_all = sequence >= known.written && theirs.is_related_to(was);
+        match self.retained(&theirs.id).max(self.retained(&was.id)) {
+            // A source logs that it has deleted migrated keys before its replicas hear of it.
+            None if self.has_migrated
+                && was.log_bytes.is_some()
+                && self.now.log_bytes > was.log_bytes =>
+            {
+                (has_all && !self.has_logged(known, replica)).then_some(IN_DOUBT)
+            }
+            None if has_all => keys
+                .or(self.cut_off(was).map(|bytes| (bytes, "bytes")))
+                .or((!self.has_logged(known, replica)).then_some(IN_DOUBT)),
+            // A replica that has been away for long has other keys, and they are not newer.
+            None => keys.filter(|_| self.now.keys * 2 < was.keys),
+            Some(0) if theirs.keys == 0 && self.now.keys == 0 => None,
+            Some(retained) if sequence > retained => keys.or(Some((sequence - retained, "bytes"))),
+            Some(0) => keys,
+            Some(_) => None,
+        }
+    }
+
+    /// How many bytes of writes it has taken since its start, at least.
+    pub(super) fn taken(self) -> u64 {
+        self.since_start
+            .map_or(0, |it| it.writes.saturating_mul(SHORTEST_WRITE))
+    }
+
+    /// Whether its append-only file has grown by all that a replica has got since the last reading.
+    fn has_logged(self, known: &DataReading, replica: &Probe) -> bool {
+        let before = known.lineage.as_ref().and_then(|it| it.log_bytes);
+        let grown = before.and_then(|before| self.now.log_bytes?.checked_sub(before));
+        let (Some(grown), Some(since_start)) = (grown, self.since_start) else {
+            return false;
+        };
+        let streamed = replica.written().saturating_sub(known.sequence);
+        // A new leader may have a reading from many pings ago.
+        let was_idle = streamed <= PING_BYTES || grown == 0 && streamed.is_multiple_of(PING_BYTES);
+        // The size includes the part of a command that was cut, so only a whole ping may be missing.
+        let is_covered = since_start.dropped_keys == 0
+            && [0, PING_BYTES].contains(&streamed.saturating_sub(grown));
+        since_start.writes == 0 && (was_idle || is_covered)
+    }
+
+    /// Up to which sequence number it has the history `id`. None if it has read an append-only file.
+    fn retained(self, id: &str) -> Option<u64> {
+        let parent = self.now.parent.as_ref().filter(|(parent, _)| parent == id);
+        (!self.now.is_logged).then(|| parent.map_or(0, |(_, sequence)| *sequence))
+    }
+
+    /// How many keys it lacks. Those that expire may have done so meanwhile, unless it has loaded nothing.
+    fn fewer_keys(self, other: &Lineage) -> u64 {
+        match self.now.keys == 0 && !self.now.is_logged && self.now.parent.is_none() {
+            true => other.keys,
+            false => other.lasting_keys().saturating_sub(self.now.lasting_keys()),
+        }
+    }
+
+    /// By how many bytes its append-only file has become shorter.
+    fn cut_off(self, was: &Lineage) -> Option<u64> {
+        was.log_bytes?
+            .checked_sub(self.now.log_bytes?)
+            .filter(|bytes| *bytes > 0)
+    }
+}

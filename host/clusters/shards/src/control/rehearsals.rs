@@ -1,0 +1,127 @@
+//! Every voter rehearses the failovers of all clusters, since any of them may have to lead one.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::stream::{self, StreamExt};
+use portolan_consensus::Member;
+use tokio::time::{Instant, sleep};
+
+use crate::names::ClusterRef;
+use crate::nodes::Blocker;
+use crate::shards::Shards;
+
+/// The question is empty, and the answer has all that the member has found.
+const TOPIC: &str = "shards/blockers";
+/// How often a member looks for clusters that are due, and asks the others.
+const LOOK_AGAIN: Duration = Duration::from_secs(2);
+/// The time between two rehearsals of a cluster in probe intervals: after one that has found nothing, and otherwise.
+const EVERY: (u32, u32) = (10, 3);
+const LONGEST_INTERVAL: Duration = Duration::from_secs(60);
+/// With many nodes, the interval is at least this much for each of them.
+const PER_NODE: Duration = Duration::from_millis(20);
+/// How many clusters are rehearsed at a time.
+const AT_ONCE: usize = 16;
+
+/// The last rehearsal of a cluster.
+struct Rehearsed {
+    due: Instant,
+    nodes: u32,
+    blockers: Vec<Blocker>,
+}
+
+/// Runs until it is dropped.
+pub(super) async fn run(member: &Member, shards: &Shards) {
+    let blockers = shards.nodes.blockers.clone();
+    member.on_ask(TOPIC, move |_| {
+        // Plain data: serde_json cannot fail on it.
+        std::future::ready(serde_json::to_vec(&blockers.own()).unwrap_or_default())
+    });
+    tokio::join!(rehearse(member, shards), ask_others(member, shards));
+}
+
+async fn rehearse(member: &Member, shards: &Shards) {
+    let mut last: HashMap<ClusterRef, Rehearsed> = HashMap::new();
+    loop {
+        sleep(LOOK_AGAIN).await;
+        let all = match member.voters().contains(&member.id()) {
+            true => shards.store.cluster_refs().await.unwrap_or_default(),
+            false => vec![],
+        };
+        let least = PER_NODE * last.values().map(|it| it.nodes).sum();
+        let mut former = std::mem::take(&mut last);
+        let all = Vec::from_iter(all.into_iter().map(|it| (former.remove(&it), it)));
+        for cluster_ref in former.keys() {
+            shards.nodes.blockers.set_own(cluster_ref, vec![]);
+        }
+        let mut rehearsed = stream::iter(all)
+            .map(|(before, cluster_ref)| {
+                Box::pin(rehearse_if_due(shards, cluster_ref, before, least))
+            })
+            .buffer_unordered(AT_ONCE);
+        while let Some(next) = rehearsed.next().await {
+            last.extend(next);
+        }
+    }
+}
+
+async fn rehearse_if_due(
+    shards: &Shards,
+    cluster_ref: ClusterRef,
+    before: Option<Rehearsed>,
+    least: Duration,
+) -> Option<(ClusterRef, Rehearsed)> {
+    let earlier = match before {
+        Some(before) if Instant::now() < before.due => return Some((cluster_ref, before)),
+        before => before.map(|it| it.blockers).unwrap_or_default(),
+    };
+    let cluster = shards.store.here(&cluster_ref).await.ok()??.document;
+    let blockers = shards.nodes.rehearse(&cluster).await;
+    let lasting = blockers
+        .iter()
+        .filter(|it| !it.is_silence || earlier.contains(it));
+    shards
+        .nodes
+        .blockers
+        .set_own(&cluster_ref, lasting.cloned().collect());
+    let probes = shards
+        .nodes
+        .options
+        .with(&cluster.settings)
+        .probe_interval();
+    let interval = match blockers.is_empty() {
+        true => (probes * EVERY.0).min(LONGEST_INTERVAL).max(least),
+        false => (probes * EVERY.1).min(LONGEST_INTERVAL),
+    };
+    let rehearsed = Rehearsed {
+        due: Instant::now() + interval,
+        nodes: cluster.nodes().count().try_into().unwrap_or_default(),
+        blockers,
+    };
+    Some((cluster_ref, rehearsed))
+}
+
+/// The status waits for no other member, so their findings are fetched ahead.
+async fn ask_others(member: &Member, shards: &Shards) {
+    loop {
+        sleep(LOOK_AGAIN).await;
+        let has_clusters = shards
+            .store
+            .cluster_refs()
+            .await
+            .is_ok_and(|it| !it.is_empty());
+        let others = member
+            .voters()
+            .into_iter()
+            .filter(|id| has_clusters && *id != member.id());
+        let answers = others.map(|id| async move {
+            let answer = member.ask(id, TOPIC, vec![], LOOK_AGAIN).await.ok()?;
+            Some((id, serde_json::from_slice(&answer).ok()?))
+        });
+        shards
+            .nodes
+            .blockers
+            .set_others(join_all(answers).await.into_iter().flatten().collect());
+    }
+}

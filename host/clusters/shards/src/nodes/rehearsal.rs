@@ -1,0 +1,184 @@
+//! Finds what would keep a failover from working, before one is needed.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use portolan_consensus::MemberId;
+use portolan_engine::{NodeAccess, NodeError, NodeId};
+use serde::{Deserialize, Serialize};
+
+use super::Nodes;
+use crate::model::{Cluster, Node, Outage};
+use crate::names::ClusterRef;
+
+/// Why a node could not take its part in a failover.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Blocker {
+    pub(crate) node: NodeId,
+    /// With the remedy, as the end of a sentence about the node.
+    pub(crate) text: String,
+    /// Whether the node has not answered, which may have been for a moment.
+    pub(crate) is_silence: bool,
+}
+
+impl Blocker {
+    /// None for an error that ends by itself, or that the probes report.
+    fn of(node: &Node, error: &NodeError) -> Option<Self> {
+        let text = match error {
+            error if error.is_stuck() => return None,
+            NodeError::Password(_) => {
+                "refuses the stored password on a new connection: record the right one with \
+                                       `portolan cluster set-password`"
+                    .to_owned()
+            }
+            NodeError::Refused(reason) if reason.contains("max number of clients") => {
+                "takes no new connection: raise its `maxclients`".to_owned()
+            }
+            NodeError::Unreachable(_) => {
+                "takes no new connection: check the network and the firewall".to_owned()
+            }
+            error => error.to_string(),
+        };
+        Some(Self {
+            node: node.id.clone(),
+            text,
+            is_silence: error.is_absence(),
+        })
+    }
+}
+
+impl Nodes {
+    /// Why a node refuses to take part in a failover now. One that is slow to answer has not refused.
+    pub(crate) async fn blocker(&self, cluster: &Cluster, node: &Node) -> Option<String> {
+        let (engine, access) = self.reach(cluster, node).ok()?;
+        let error = self
+            .in_time(cluster, engine.rehearse(&access))
+            .await
+            .err()?;
+        let blocker = Blocker::of(node, &error).filter(|it| !it.is_silence)?;
+        Some(format!("{} {}", node.addr, blocker.text))
+    }
+
+    /// Rehearses at all nodes that have a peer in their shard and are not known to be gone.
+    pub(crate) async fn rehearse(&self, cluster: &Cluster) -> Vec<Blocker> {
+        let shards = cluster.shards.iter().filter(|shard| shard.nodes.len() > 1);
+        let shards = shards.map(|shard| self.rehearse_shard(cluster, &shard.nodes));
+        join_all(shards).await.concat()
+    }
+
+    async fn rehearse_shard(&self, cluster: &Cluster, nodes: &[Node]) -> Vec<Blocker> {
+        let present = nodes
+            .iter()
+            .filter(|it| !matches!(it.outage, Some(Outage::Down | Outage::Stranger)));
+        let tried = present.map(|node| async move {
+            let login = async {
+                let (engine, access) = self.reach(cluster, node)?;
+                engine.rehearse(&access).await
+            };
+            (node, login.await)
+        });
+        let (mut blockers, mut logins) = (vec![], vec![]);
+        for (node, login) in join_all(tried).await {
+            match login {
+                Ok(login) => logins.push((node, login)),
+                Err(error) => blockers.extend(Blocker::of(node, &error)),
+            }
+        }
+        // Nodes that are set up alike share their attempts.
+        let mut verdicts: Vec<(NodeAccess, Result<(), NodeError>)> = vec![];
+        for (replica, login) in &logins {
+            let Some(login) = login else { continue };
+            for (master, _) in logins.iter().filter(|(it, _)| it.id != replica.id) {
+                let attempt = NodeAccess {
+                    addr: master.addr.clone(),
+                    ..login.clone()
+                };
+                let known = verdicts.iter().find(|(it, _)| *it == attempt);
+                let verdict = match known {
+                    Some((_, verdict)) => verdict.clone(),
+                    None => {
+                        let verdict = self.admits(cluster, master, login).await;
+                        verdicts.push((attempt, verdict.clone()));
+                        verdict
+                    }
+                };
+                let cause = match verdict {
+                    Err(NodeError::Password(_)) => {
+                        "does not accept its `masterauth`: set that to the other's password"
+                            .to_owned()
+                    }
+                    Err(NodeError::Unsupported(reason)) => reason,
+                    _ => continue,
+                };
+                let text = format!("could not follow {}, which {cause}", master.addr);
+                blockers.push(Blocker {
+                    node: replica.id.clone(),
+                    text,
+                    is_silence: false,
+                });
+                break;
+            }
+        }
+        blockers
+    }
+
+    async fn admits(
+        &self,
+        cluster: &Cluster,
+        master: &Node,
+        login: &NodeAccess,
+    ) -> Result<(), NodeError> {
+        let (engine, access) = self.reach(cluster, master)?;
+        engine.admits_replica(&access, login).await
+    }
+}
+
+#[derive(Default)]
+struct Found {
+    own: HashMap<ClusterRef, Vec<Blocker>>,
+    others: BTreeMap<MemberId, Vec<Blocker>>,
+}
+
+/// What the last rehearsals of all voters have found. Clones share it.
+#[derive(Clone, Default)]
+pub(crate) struct Blockers(Arc<Mutex<Found>>);
+
+impl Blockers {
+    pub(crate) fn set_own(&self, cluster_ref: &ClusterRef, blockers: Vec<Blocker>) {
+        let own = &mut self.0.lock().own;
+        match blockers.is_empty() {
+            true => own.remove(cluster_ref),
+            false => own.insert(cluster_ref.clone(), blockers),
+        };
+    }
+
+    pub(crate) fn own(&self) -> Vec<Blocker> {
+        self.0.lock().own.values().flatten().cloned().collect()
+    }
+
+    pub(crate) fn set_others(&self, others: BTreeMap<MemberId, Vec<Blocker>>) {
+        self.0.lock().others = others;
+    }
+
+    /// The texts about a node. One that this member has not found itself names a member that has.
+    pub(crate) fn of(&self, cluster_ref: &ClusterRef, node: &NodeId) -> Vec<String> {
+        let found = self.0.lock();
+        let mut texts = BTreeMap::new();
+        for (member, blockers) in &found.others {
+            for blocker in blockers.iter().filter(|it| it.node == *node) {
+                texts.insert(
+                    &blocker.text,
+                    format!("{} (tried from member {member})", blocker.text),
+                );
+            }
+        }
+        let own = found.own.get(cluster_ref).into_iter().flatten();
+        texts.extend(
+            own.filter(|it| it.node == *node)
+                .map(|it| (&it.text, it.text.clone())),
+        );
+        texts.into_values().collect()
+    }
+}

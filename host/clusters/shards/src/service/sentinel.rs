@@ -1,0 +1,84 @@
+//! What the Sentinel port needs to know of replica sets beyond their documents.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use portolan_consensus::Member;
+use portolan_engine::{NodeAddr, NodeId, Probe, Role};
+use serde::{Deserialize, Serialize};
+
+use crate::names::ClusterRef;
+use crate::shards::Shards;
+
+/// The question is empty, and the answer has the reports of all nodes.
+const TOPIC: &str = "shards/instances";
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What a node of a replica set has last told the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InstanceReport {
+    /// Its replication offset.
+    pub offset: u64,
+    /// Its own `replica-priority`.
+    pub priority: Option<u32>,
+    /// Its `replica-announced`.
+    pub is_announced: bool,
+    /// Whether it cannot store writes, as with `MISCONF`.
+    pub has_storage_error: bool,
+}
+
+impl From<&Probe> for InstanceReport {
+    fn from(probe: &Probe) -> Self {
+        Self {
+            offset: probe.sequence,
+            priority: probe.priority,
+            is_announced: probe.is_announced,
+            has_storage_error: probe.write_refusal.as_ref().is_some_and(|it| it.is_storage),
+        }
+    }
+}
+
+impl Shards {
+    /// Makes a member answer when others ask for its reports.
+    pub(crate) fn answer_with_reports(&self, member: &Member) {
+        let answers = self.nodes.last_answers.clone();
+        member.on_ask(TOPIC, move |_| {
+            // Plain data: serde_json cannot fail on it.
+            std::future::ready(serde_json::to_vec(&answers.instances()).unwrap_or_default())
+        });
+    }
+
+    /// The reports that the leader has; none if it does not answer.
+    pub async fn instance_reports(
+        &self,
+        member: &Member,
+    ) -> Option<HashMap<NodeId, InstanceReport>> {
+        let leader = member.leadership().borrow().leader?;
+        if leader == member.id() {
+            return Some(self.nodes.last_answers.instances());
+        }
+        let answer = member
+            .ask(leader, TOPIC, vec![], ANSWER_TIMEOUT)
+            .await
+            .ok()?;
+        serde_json::from_slice(&answer).ok()
+    }
+
+    /// Whether the nodes themselves show that no failover has replaced this master of a replica set: it takes writes,
+    /// and every replica that could have been promoted follows it. It needs no quorum.
+    pub async fn is_undisputed(&self, cluster_ref: &ClusterRef, master: &NodeAddr) -> bool {
+        let Ok(Some(stored)) = self.store.here(cluster_ref).await else {
+            return false;
+        };
+        let seen = self.nodes.probe_all(&stored.document).await;
+        stored.document.probed(&seen).all(|shard| {
+            let leads = matches!(shard.master(), Some((node, Ok(probe)))
+                if node.addr == *master && probe.role == Role::Master && !probe.is_fenced);
+            leads
+                && shard.replicas().all(|(node, seen)| match seen {
+                    Ok(probe) => probe.is_linked && shard.shard.is_followed_by(probe),
+                    Err(_) => node.is_barred(),
+                })
+        })
+    }
+}

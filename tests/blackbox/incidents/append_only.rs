@@ -1,0 +1,188 @@
+//! Nodes of Redis and Valkey restart with append-only files, which do not say how much they have.
+
+use std::time::Duration;
+
+use portolan_tests::{Flavour, RedisOptions, RedisServer, files, truncate};
+use serde_json::json;
+
+use crate::scene::{Scene, as_sentinels, assert_counts, throughout};
+use crate::stage::put;
+
+const KEYS: usize = 500;
+
+/// One shard, in which the replicas have all keys and the leader has seen that.
+pub(super) async fn filled(options: &RedisOptions, nodes: usize) -> Scene {
+    let servers = RedisServer::start_many(nodes, options).await;
+    let mut scene = Scene::of(as_sentinels(1), servers, nodes).await;
+    scene.write(KEYS).await;
+    scene.all_follow(0).await;
+    scene
+}
+
+/// Kills the master, and starts it without the last bytes of its file. It is slow to send copies, as by default.
+async fn lose_tail(master: &mut RedisServer, bytes: u64) {
+    master.kill();
+    let mut logs = files(&master.data()).into_iter();
+    truncate(
+        &logs
+            .find(|it| it.to_string_lossy().ends_with(".incr.aof"))
+            .unwrap(),
+        bytes,
+    );
+    master.configure("repl-diskless-sync-delay", "30");
+    master.restart().await;
+}
+
+async fn new_keys_hide_nothing(flavour: Flavour) {
+    let mut scene = filled(&RedisOptions::standalone(flavour), 2).await;
+    scene.daemon().pause();
+    for n in 0..10 {
+        scene.offer(0, &format!("last:{n}"), "value").await.unwrap();
+    }
+    scene.is_copy(1, 0).await;
+    lose_tail(&mut scene.nodes[0], 200).await;
+    for n in 0..20 {
+        put(&scene.nodes[0], &format!("new:{n}"), "value").await;
+    }
+    scene.daemon().resume();
+    scene.is_master(0, 1).await;
+    assert_eq!(scene.missing().await, 0, "{}", scene.story().await);
+    assert_counts(&scene.told("writes-lost").await, 20);
+}
+
+#[tokio::test]
+async fn new_keys_do_not_hide_what_redis_has_lost() {
+    new_keys_hide_nothing(Flavour::Redis7).await;
+}
+
+#[tokio::test]
+async fn new_keys_do_not_hide_what_valkey_has_lost() {
+    new_keys_hide_nothing(Flavour::Valkey9).await;
+}
+
+/// The file is longer than at the last probe, and has as many keys as the replica.
+async fn one_lost_overwrite_is_found(options: RedisOptions) {
+    let mut scene = filled(&options, 2).await;
+    scene.daemon().pause();
+    for n in 0..10 {
+        scene
+            .offer(0, &format!("key:{n}"), "another")
+            .await
+            .unwrap();
+    }
+    scene.is_copy(1, 0).await;
+    lose_tail(&mut scene.nodes[0], 5).await;
+    scene.daemon().resume();
+    scene.is_master(0, 1).await;
+    scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn one_lost_overwrite_is_found_in_a_replica_set() {
+    one_lost_overwrite_is_found(RedisOptions::standalone(Flavour::Valkey9)).await;
+}
+
+#[tokio::test]
+async fn one_lost_overwrite_is_found_in_a_sharded_cluster() {
+    one_lost_overwrite_is_found(RedisOptions::new(Flavour::Redis7)).await;
+}
+
+/// The master takes a second to load its keys, in which the leader fences it.
+#[tokio::test]
+async fn an_intact_restart_under_load_loses_nothing() {
+    let mut scene = filled(&RedisOptions::standalone(Flavour::Redis7), 2).await;
+    scene.write(4 * KEYS).await;
+    scene.set(json!({"failover_after": 1_000})).await;
+    scene.all_follow(0).await;
+    let load = scene.load(Duration::from_millis(5)).await;
+    scene.nodes[0].configure("key-load-delay", "500");
+    scene.nodes[0].restart().await;
+    scene.has_served(load).await;
+    scene.is_calm().await;
+}
+
+async fn all_stopped(options: &RedisOptions) -> Scene {
+    let mut scene = filled(options, 3).await;
+    for node in [2, 1, 0] {
+        scene.nodes[node].kill();
+    }
+    scene.probed().await;
+    scene
+}
+
+/// The master has come back empty, and the leader knows.
+async fn with_empty_master(options: RedisOptions) -> Scene {
+    let mut scene = all_stopped(&options).await;
+    std::fs::remove_dir_all(scene.nodes[0].data().join("appendonlydir")).unwrap();
+    scene.nodes[0].restart().await;
+    assert_counts(&scene.trouble("writes-lost").await, KEYS);
+    scene.probed().await;
+    scene
+}
+
+async fn the_files_of_the_replicas_outlast_an_empty_master(options: RedisOptions) {
+    let mut scene = with_empty_master(options).await;
+    // No hold can save them.
+    scene.daemon().pause();
+    for node in [1, 2] {
+        scene.nodes[node].restart().await;
+    }
+    throughout(Duration::from_secs(2), async || {
+        assert_eq!(scene.nodes[1].keys().await.len(), KEYS);
+    })
+    .await;
+    scene.daemon().resume();
+    let successor = scene.successor_of(0).await;
+    scene.all_follow(successor).await;
+    scene.has_lost_nothing().await;
+    scene.is_calm().await;
+    assert_eq!(scene.nodes[0].config("repl-diskless-sync-delay").await, "0");
+}
+
+#[tokio::test]
+async fn the_replicas_of_a_replica_set_outlast_an_empty_master() {
+    let options = RedisOptions::standalone(Flavour::Redis7).with_config_file();
+    the_files_of_the_replicas_outlast_an_empty_master(options).await;
+}
+
+#[tokio::test]
+async fn the_replicas_of_a_sharded_cluster_outlast_an_empty_master() {
+    the_files_of_the_replicas_outlast_an_empty_master(RedisOptions::new(Flavour::Valkey9)).await;
+}
+
+#[tokio::test]
+async fn an_empty_master_sends_copies_once_its_loss_is_accepted() {
+    let options = RedisOptions::standalone(Flavour::Valkey9).with("repl-diskless-sync", "no");
+    let mut scene = with_empty_master(options).await;
+    scene
+        .answers(200, "PATCH", "/shards/0", json!({"accept_loss": true}))
+        .await;
+    assert_counts(&scene.told("writes-lost").await, KEYS);
+    for node in [1, 2] {
+        scene.nodes[node].restart().await;
+    }
+    scene.all_follow(0).await;
+    assert_eq!(scene.nodes[0].config("repl-diskless-sync").await, "no");
+}
+
+async fn replicas_that_return_first_take_over(options: RedisOptions) {
+    let mut scene = all_stopped(&options).await;
+    for node in [1, 2] {
+        scene.nodes[node].restart().await;
+    }
+    let successor = scene.successor_of(0).await;
+    scene.write(20).await;
+    scene.nodes[0].restart().await;
+    scene.all_follow(successor).await;
+    scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn replicas_that_return_first_take_over_a_replica_set() {
+    replicas_that_return_first_take_over(RedisOptions::standalone(Flavour::Redis7)).await;
+}
+
+#[tokio::test]
+async fn replicas_that_return_first_take_over_a_shard() {
+    replicas_that_return_first_take_over(RedisOptions::new(Flavour::Valkey9)).await;
+}
