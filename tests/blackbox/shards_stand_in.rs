@@ -29,12 +29,28 @@ async fn pausing(shards: usize, per_shard: usize) -> StandInStage {
 }
 
 #[on_virtual_time]
-async fn a_node_that_is_loading_is_alive() {
+async fn a_master_that_is_loading_stays_until_a_replica_has_all_of_its_writes() {
     let stage = pausing(1, 2).await;
-    stage.nodes[0].set_loading(true);
+    let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);
+    stage.probed().await;
+    stage.net.hold_replication(replica);
+    assert_eq!(set(master, "key", "1").await, Resp::ok());
+    stage.probed().await;
+    master.set_loading(true);
     // Longer than it takes to replace a dead master.
     tokio::time::sleep(Duration::from_secs(6)).await;
-    assert_eq!(stage.master(0).await.unwrap(), stage.nodes[0].addr());
+    assert_eq!(stage.master(0).await.unwrap(), master.addr());
+
+    master.set_loading(false);
+    stage.net.release_replication(replica);
+    stage.probed().await;
+    master.set_loading(true);
+    eventually("the replica takes over", async || {
+        let now = stage.master(0).await?;
+        (now == replica.addr()).then_some(()).ok_or(now)
+    })
+    .await;
+    assert_eq!(replica.value("key").as_deref(), Some("1"));
 }
 
 #[on_virtual_time]

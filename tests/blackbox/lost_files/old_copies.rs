@@ -109,8 +109,14 @@ impl Story {
             assert!(read.contains("two histories"), "{read}");
             client.write("refused", "yes").await.unwrap_err();
         }
-        let status = self.cluster.client(C).get("/api/v1/status").await.json();
-        assert_eq!(status["troubles"][0]["kind"], "diverged", "{status:#}");
+        // C may repeat what its leader says for a moment, before A tells it too.
+        eventually("C has stopped by itself", async || {
+            let status = self.cluster.client(C).get("/api/v1/status").await.json();
+            (status["troubles"][0]["kind"] == "diverged")
+                .then_some(())
+                .ok_or(status)
+        })
+        .await;
         let kept = self.cluster.client(A).read_all_stale().await.unwrap();
         assert_eq!(kept.len(), 1 + forgotten, "{kept:?}");
     }
