@@ -87,16 +87,15 @@ async fn one_lost_overwrite_is_found_in_a_sharded_cluster() {
     one_lost_overwrite_is_found(RedisOptions::new(Flavour::Redis7)).await;
 }
 
-/// The leader fences the master while that loads its keys. It takes four round trips, and the master answers only after
-/// each 1,024 keys, so there are many more of those.
+/// The master takes a second to load its keys, in which the leader fences it.
 #[tokio::test]
 async fn an_intact_restart_under_load_loses_nothing() {
     let mut scene = filled(&RedisOptions::standalone(Flavour::Redis7), 2).await;
-    scene.write(30 * KEYS).await;
+    scene.write(4 * KEYS).await;
     scene.set(json!({"failover_after": 1_000})).await;
     scene.all_follow(0).await;
     let load = scene.load(Duration::from_millis(5)).await;
-    scene.nodes[0].configure("key-load-delay", "100");
+    scene.nodes[0].configure("key-load-delay", "500");
     scene.nodes[0].restart().await;
     scene.has_served(load).await;
     scene.is_calm().await;
