@@ -70,7 +70,7 @@ impl CachedConnection {
 /// The connections to all nodes. Clones share them.
 #[derive(Clone)]
 pub(crate) struct NodeConnections {
-    /// The name in a node's `CLIENT LIST`.
+    /// The name in a node's `CLIENT LIST`. An empty one saves two round trips of each connection.
     client_name: Arc<str>,
     answer_timeout: Duration,
     /// Whether a connection that breaks is made again.
@@ -221,6 +221,9 @@ impl NodeConnections {
     /// The cause of the outer error is known already.
     async fn log_in(&self, node: &NodeAccess) -> Result<RedisResult<CachedConnection>, NodeError> {
         let mut login = RedisConnectionInfo::default();
+        if self.client_name.is_empty() {
+            login = login.set_skip_set_lib_name();
+        }
         if let Some(password) = &node.password {
             login = login.set_password(password.as_str());
         }
@@ -263,7 +266,11 @@ impl NodeConnections {
                 }
             };
             let name = command(&["CLIENT", "SETNAME", &self.client_name]);
-            match name.exec_async(&mut connection).await {
+            let named = match self.client_name.is_empty() {
+                true => Ok(()),
+                false => name.exec_async(&mut connection).await,
+            };
+            match named {
                 Err(error) if self.failed(node, &error).is_absence() => Err(error),
                 // It does not matter if the server does not support names.
                 _ => Ok(CachedConnection {

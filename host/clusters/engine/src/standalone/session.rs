@@ -29,6 +29,8 @@ const ATTEMPTS: usize = 4;
 const PAUSE_MS: &str = "31536000000";
 /// The pause of a master that was restarted ends by itself, in case no leader comes to check it.
 const RESTART_PAUSE_MS: &str = "60000";
+/// The pause of whichever server answers first where a master has stopped, until it has said who it is.
+const FIRST_PAUSE_MS: &str = "1000";
 const NO_ONE: [&str; 2] = ["NO", "ONE"];
 /// Part of Kvrocks' refusal to follow a node that it still lists as its replica.
 const OWN_REPLICA: &str = "your own replicas";
@@ -65,12 +67,22 @@ impl Standalone {
         id: &NodeId,
         process: Option<&str>,
     ) -> Result<(), NodeError> {
-        let link = NodeConnections::single(CLIENT_NAME, node).await?;
+        let link = NodeConnections::single("", node).await?;
+        // Sent with the question, because a server that loads may not answer again before it takes writes. Nobody ends this
+        // pause, which would end another's too. If it is refused, so is the one below.
+        let mut first = Pipeline::new();
+        first
+            .add_command(command(&["CLIENT", "PAUSE", FIRST_PAUSE_MS, "WRITE"]))
+            .add_command(command(&["CLIENT", "SETNAME", CLIENT_NAME]));
+        let (_, reading) = tokio::join!(
+            link.ask_all::<Value>(node, &first),
+            read_while_loading(self.kind(), &link, node)
+        );
         let Reading {
             mut mark,
             probe,
             info,
-        } = read_while_loading(self.kind(), &link, node).await?;
+        } = reading?;
         check_identity(id, &probe)?;
         if field(&info, "run_id") == process || probe.role == Role::Slave {
             return Ok(());
