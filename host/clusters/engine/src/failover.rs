@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use redis::Pipeline;
+use redis::Cmd;
 
 use crate::link::command;
 use crate::node::NodeError;
@@ -12,21 +12,11 @@ use crate::node::NodeError;
 const MAX_LAG_S: &str = "2";
 
 /// The commands that have a master of Redis or Valkey refuse writes while fewer replicas follow it.
-pub(crate) fn require_replicas(count: u32) -> Pipeline {
-    let mut commands = Pipeline::new();
-    commands.add_command(command(&[
-        "CONFIG",
-        "SET",
-        "min-replicas-max-lag",
-        MAX_LAG_S,
-    ]));
-    commands.add_command(command(&[
-        "CONFIG",
-        "SET",
-        "min-replicas-to-write",
-        &count.to_string(),
-    ]));
-    commands
+pub(crate) fn require_replicas(count: u32) -> [Cmd; 2] {
+    [
+        command(&["CONFIG", "SET", "min-replicas-max-lag", MAX_LAG_S]),
+        command(&["CONFIG", "SET", "min-replicas-to-write", &count.to_string()]),
+    ]
 }
 
 /// The settings of a node that decide how a failover ends, and that its probe does not show.

@@ -70,8 +70,8 @@ impl CachedConnection {
 /// The connections to all nodes. Clones share them.
 #[derive(Clone)]
 pub(crate) struct NodeConnections {
-    /// The name in a node's `CLIENT LIST`. An empty one saves two round trips of each connection.
-    client_name: Arc<str>,
+    /// The name in a node's `CLIENT LIST`.
+    client_name: Option<Arc<str>>,
     answer_timeout: Duration,
     /// Whether a connection that breaks is made again.
     reconnects: bool,
@@ -87,7 +87,7 @@ impl NodeConnections {
     /// No connections yet; an answer may take up to `answer_timeout`.
     pub(crate) fn patient(client_name: &str, answer_timeout: Duration) -> Self {
         Self {
-            client_name: client_name.into(),
+            client_name: Some(client_name.into()),
             answer_timeout,
             reconnects: true,
             links: Arc::default(),
@@ -96,9 +96,22 @@ impl NodeConnections {
 
     /// One connection to a node. Once that breaks, all commands fail.
     pub(crate) async fn single(client_name: &str, node: &NodeAccess) -> Result<Self, NodeError> {
+        Self::new(client_name).only(node).await
+    }
+
+    /// As [`NodeConnections::single`], without the two round trips in which a connection says who it is.
+    pub(crate) async fn unnamed(node: &NodeAccess) -> Result<Self, NodeError> {
+        let unnamed = Self {
+            client_name: None,
+            ..Self::new("")
+        };
+        unnamed.only(node).await
+    }
+
+    async fn only(self, node: &NodeAccess) -> Result<Self, NodeError> {
         let single = Self {
             reconnects: false,
-            ..Self::new(client_name)
+            ..self
         };
         single.connect(node).await?;
         Ok(single)
@@ -126,6 +139,19 @@ impl NodeConnections {
         commands: &Pipeline,
     ) -> Result<T, NodeError> {
         self.answer(node, Query::All(commands)).await
+    }
+
+    /// Sends several commands at once, and returns the first error among the answers.
+    pub(crate) async fn run(
+        &self,
+        node: &NodeAccess,
+        commands: impl IntoIterator<Item = Cmd>,
+    ) -> Result<(), NodeError> {
+        let mut all = Pipeline::new();
+        for command in commands {
+            all.add_command(command);
+        }
+        self.ask_all::<redis::Value>(node, &all).await.map(drop)
     }
 
     /// The value of a setting; none if the node does not have it, or does not show its settings.
@@ -221,7 +247,7 @@ impl NodeConnections {
     /// The cause of the outer error is known already.
     async fn log_in(&self, node: &NodeAccess) -> Result<RedisResult<CachedConnection>, NodeError> {
         let mut login = RedisConnectionInfo::default();
-        if self.client_name.is_empty() {
+        if self.client_name.is_none() {
             login = login.set_skip_set_lib_name();
         }
         if let Some(password) = &node.password {
@@ -265,10 +291,13 @@ impl NodeConnections {
                     )
                 }
             };
-            let name = command(&["CLIENT", "SETNAME", &self.client_name]);
-            let named = match self.client_name.is_empty() {
-                true => Ok(()),
-                false => name.exec_async(&mut connection).await,
+            let named = match &self.client_name {
+                Some(name) => {
+                    command(&["CLIENT", "SETNAME", name])
+                        .exec_async(&mut connection)
+                        .await
+                }
+                None => Ok(()),
             };
             match named {
                 Err(error) if self.failed(node, &error).is_absence() => Err(error),

@@ -57,9 +57,7 @@ impl Redis {
         let met = self.meet(node, &view, topology).await?;
         let followed = self.follow_sources(node, &view, topology).await?;
         if let Some(count) = topology.min_replicas {
-            self.links
-                .ask_all::<redis::Value>(node, &require_replicas(count))
-                .await?;
+            self.links.run(node, require_replicas(count)).await?;
         }
         let placed = match (&member.master, view.me().role) {
             (Some(master), _) => self.follow(node, id, master, topology).await?,

@@ -4,8 +4,6 @@
 //! before it sends one. That gets a value of decades, whose low bits have the operator's settings. So any leader can
 //! restore them.
 
-use redis::{Pipeline, Value};
-
 use super::Redis;
 use crate::link::command;
 use crate::node::{NodeAccess, NodeError};
@@ -78,11 +76,9 @@ impl Redis {
             _ => return Ok(()),
         };
         changes.extend(max_replicas.map(|it| (MAX_REPLICAS, it.to_string())));
-        let mut commands = Pipeline::new();
-        for (name, value) in changes {
-            commands.add_command(command(&["CONFIG", "SET", name, &value]));
-        }
-        self.links.ask_all::<Value>(node, &commands).await.map(drop)
+        let set = |(name, value): (&str, String)| command(&["CONFIG", "SET", name, &value]);
+        let commands: Vec<_> = changes.into_iter().map(set).collect();
+        self.links.run(node, commands).await
     }
 
     /// 0 if the node does not show the setting.

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use redis::{Cmd, Pipeline, Value};
+use redis::{Cmd, Pipeline};
 use tokio::time::sleep;
 
 use super::Standalone;
@@ -67,15 +67,15 @@ impl Standalone {
         id: &NodeId,
         process: Option<&str>,
     ) -> Result<(), NodeError> {
-        let link = NodeConnections::single("", node).await?;
+        let link = NodeConnections::unnamed(node).await?;
         // Sent with the question, because a server that loads may not answer again before it takes writes. Nobody ends this
         // pause, which would end another's too. If it is refused, so is the one below.
-        let mut first = Pipeline::new();
-        first
-            .add_command(command(&["CLIENT", "PAUSE", FIRST_PAUSE_MS, "WRITE"]))
-            .add_command(command(&["CLIENT", "SETNAME", CLIENT_NAME]));
+        let first = [
+            command(&["CLIENT", "PAUSE", FIRST_PAUSE_MS, "WRITE"]),
+            command(&["CLIENT", "SETNAME", CLIENT_NAME]),
+        ];
         let (_, reading) = tokio::join!(
-            link.ask_all::<Value>(node, &first),
+            link.run(node, first),
             read_while_loading(self.kind(), &link, node)
         );
         let Reading {
@@ -88,19 +88,16 @@ impl Standalone {
             return Ok(());
         }
         mark.is_paused = true;
-        let mut commands = Pipeline::new();
-        for command in [command(&["CLIENT", "PAUSE", RESTART_PAUSE_MS, "WRITE"])]
-            .into_iter()
-            .chain(mark.commands())
+        let pause = command(&["CLIENT", "PAUSE", RESTART_PAUSE_MS, "WRITE"]);
+        match link
+            .run(node, [pause].into_iter().chain(mark.commands()))
+            .await
         {
-            commands.add_command(command);
-        }
-        match link.ask_all::<Value>(node, &commands).await {
             // Redis 6 takes the pause while it loads, but not the mark that has a push end it.
             Err(NodeError::Refused(_)) if field(&info, "loading") == Some("1") => {
                 Err(NodeError::Loading)
             }
-            answer => answer.map(drop),
+            answer => answer,
         }
     }
 
@@ -351,11 +348,7 @@ impl Session<'_> {
 
     async fn require_replicas(&self, count: Option<u32>) -> Result<(), NodeError> {
         match count.map(require_replicas) {
-            Some(commands) => self
-                .link
-                .ask_all::<Value>(self.node, &commands)
-                .await
-                .map(drop),
+            Some(commands) => self.send(commands).await,
             None => Ok(()),
         }
     }
@@ -369,10 +362,6 @@ impl Session<'_> {
     }
 
     async fn send(&self, commands: impl IntoIterator<Item = Cmd>) -> Result<(), NodeError> {
-        let mut all = Pipeline::new();
-        for command in commands {
-            all.add_command(command);
-        }
-        self.link.ask_all::<Value>(self.node, &all).await.map(drop)
+        self.link.run(self.node, commands).await
     }
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use portolan_engine::{EngineKind, NodeError, NodeId, Peer, Probe, SHORTEST_WRITE, WriteRefusal};
 
 use super::{RoundInputs, RoundPlan, deposed, objection};
+use crate::control::health::DataReading;
 use crate::events::{EventKind, NewEvent, writes_lost};
 use crate::model::Node;
 use crate::probed::ProbedShard;
@@ -107,11 +108,7 @@ fn replace_absent(
     if let Some(objection) = objection::against_failover(inputs, shard) {
         return Err(objection);
     }
-    // A replica that must not become the master may have more than the master was seen with.
-    let others = shard.copies().map(|(_, probe)| probe.written());
-    let had = known
-        .and_then(|it| it.goal_for(probe))
-        .max(others.filter(|theirs| *theirs > sequence).max());
+    let had = master_had(known, probe, shard.copies().map(|(_, probe)| probe));
     let lag = had.unwrap_or(sequence).saturating_sub(sequence);
     let unit = cluster.engine.unit_of_lag();
     let accept =
@@ -213,6 +210,19 @@ fn replace_refusing(
     );
     plan.promote(shard.index, replica, theirs.sequence, text);
     Ok(())
+}
+
+/// The sequence number that `successor` needs in order to have all that its master had. A replica that must not become
+/// the master may have more than the master was seen with.
+pub(super) fn master_had<'a>(
+    known: Option<&DataReading>,
+    successor: &Probe,
+    replicas: impl Iterator<Item = &'a Probe>,
+) -> Option<u64> {
+    let ahead = replicas
+        .map(Probe::written)
+        .filter(|theirs| *theirs > successor.sequence);
+    known.and_then(|it| it.goal_for(successor)).max(ahead.max())
 }
 
 /// How much is lost with a master whose last known sequence number is `had`: the end of a sentence, and the event

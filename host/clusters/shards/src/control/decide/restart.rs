@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 use portolan_engine::{ClusterState, LogComparison, NodeError, Probe, Role};
 
 use self::lineage::{Amount, Restarted};
-use super::failover::SWITCHED_OFF;
+use super::failover::{SWITCHED_OFF, master_had};
 use super::{RoundInputs, RoundPlan, given_up, is_barred};
 use crate::control::health::DataReading;
 use crate::events::{EventKind, writes_lost};
@@ -266,12 +266,8 @@ fn replace(
             plan,
         );
     }
-    let known = inputs
-        .health
-        .reading(&master.id)
-        .and_then(|it| it.goal_for(best.probe));
-    let others = ahead.iter().map(|it| it.probe.written());
-    let had = known.max(others.filter(|theirs| *theirs > best.probe.sequence).max());
+    let known = inputs.health.reading(&master.id);
+    let had = master_had(known, best.probe, ahead.iter().map(|it| it.probe));
     let (given_up, lost) = given_up(cluster.engine, index, had, best.probe.sequence);
     let (new, old) = (&best.node.addr, &master.addr);
     let text = match best.missing {
