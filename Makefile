@@ -122,17 +122,21 @@ simulate:
 ## lose their disks, hear one another badly or not at all, and users hang up or fill the store.
 ## In `PART=clusters`, nodes of Kvrocks, Redis and Valkey die, return with less
 ## data or are cut off, while shards and replica sets fail over and slots move.
-## `SECONDS=3600` goes on for an hour, `SEED=7` replays.
+## `SECONDS=3600` goes on for an hour, `SEED=7` replays. In `PART=sites`, 200 seeds (`RUNS=N`) try to fool the forecast.
 faults: export PORTOLAN_FAULTS_SECONDS := $(or $(SECONDS),600)
 faults: export PORTOLAN_FAULTS_SEED := $(SEED)
+faults: export PORTOLAN_FAULTS_RUNS := $(or $(RUNS),200)
 faults: daemon $(if $(filter group,$(PART)),,packages)
-	$(if $(filter-out group clusters,$(PART)),$(error PART is group or clusters))
-ifneq ($(PART),clusters)
+	$(if $(filter-out group clusters sites,$(PART)),$(error PART is group, clusters or sites))
+ifeq ($(or $(PART),group),group)
 	cargo test --workspace --test faults -- --nocapture whatever_happens
 endif
-ifneq ($(PART),group)
+ifeq ($(or $(PART),clusters),clusters)
 	cargo test --workspace --test cluster_faults -- --nocapture --test-threads 2
 	@tests/setup.sh skipped
+endif
+ifeq ($(or $(PART),sites),sites)
+	cargo test --workspace --test blackbox -- --nocapture a_site_that_is_called_safe
 endif
 
 ## Compare with etcd and others in the same run: goals.md, growth.svg and etcd.json in target/bench. `BENCH=steer,idle`

@@ -112,6 +112,11 @@ async fn ask(port: u16, request: &str, host: &str, origin: &str) -> String {
 
 async fn watch_the_story() {
     let mut demo = Demo::start(&["--play"], None);
+    demo.expect("If east died now, everything would recover.")
+        .await;
+    demo.expect("If east died now, NOT everything would recover.")
+        .await;
+    demo.expect("would evict keys").await;
     for summary in ["Evacuated east in", "Returned to east in"] {
         let counts = demo.expect(summary).await;
         assert!(

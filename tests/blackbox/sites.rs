@@ -2,7 +2,9 @@
 
 mod drill;
 mod evacuation;
+mod evidence;
 mod follow;
+mod fooling;
 mod forecast;
 mod leader_kills;
 mod visitors;

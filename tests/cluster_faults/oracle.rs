@@ -117,7 +117,7 @@ pub(crate) fn judge(found: Findings, exposure: Option<&Exposure>) -> Result<Verd
     };
     let is_announced = match exposure.remains {
         Remains::Countable | Remains::Fleeting => false,
-        Remains::Nothing => found.events.iter().any(|it| exposure.is_failover(it)),
+        Remains::Nothing => found.events.iter().any(|it| exposure.is_its_end(it)),
         Remains::NoReplica => !counts.is_empty(),
     };
     let must_be_counted = |ack: &Ack| !(is_announced && exposure.is_in_last_instant(ack));
@@ -180,9 +180,14 @@ impl Exposure {
         (self.struck_ms - LAST_INSTANT_MS..=self.struck_ms).contains(&ack.at_ms)
     }
 
-    fn is_failover(&self, event: &Event) -> bool {
+    /// Whether an event says that the master was replaced, or restarted.
+    fn is_its_end(&self, event: &Event) -> bool {
+        let restart = format!(
+            "{}, the master of shard {}, was restarted",
+            self.master, self.shard
+        );
         let words = format!(" shard {} from {},", self.shard, self.master);
-        event.kind == "failover" && event.text.contains(&words)
+        event.kind == "failover" && event.text.contains(&words) || event.text.starts_with(&restart)
     }
 }
 

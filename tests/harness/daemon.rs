@@ -183,6 +183,11 @@ impl Daemon {
         self
     }
 
+    /// Has no Sentinel port from its next start on.
+    pub fn close_sentinel_port(&mut self) {
+        self.sentinel_port = None;
+    }
+
     /// Adds a command line argument.
     #[must_use]
     pub fn argument(mut self, argument: &str) -> Self {

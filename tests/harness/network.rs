@@ -163,6 +163,16 @@ impl Network {
         self.change_neighbours(host, others, "del", "");
     }
 
+    /// Loses the packets from a host to one TCP port.
+    pub fn block(&self, host: u8, to: SocketAddr) {
+        let rule = format!(
+            "rule add to {} ipproto tcp dport {} blackhole",
+            to.ip(),
+            to.port()
+        );
+        self.ip_at(host, &Vec::from_iter(rule.split(' ')));
+    }
+
     fn change_neighbours(
         &self,
         host: u8,

@@ -40,7 +40,7 @@ impl Clusters for ClusterNodes {
             shard.nodes.iter().map(move |node| PlacedNode {
                 shard: index,
                 addr: node.addr.to_string(),
-                site: node.placement.site.clone(),
+                site: node.site().map(str::to_owned),
                 is_master: shard.announced_master().is_some_and(|it| it.id == node.id),
                 is_readable: Node {
                     is_drained: false,

@@ -303,7 +303,13 @@ async fn start(
     };
     let steering = Steering::new(member.clone(), ports, config.steering, &registry)?;
     steering.policies.use_plugins(plugins.clone());
-    let ports = sites::ports(&member, &steering, &shards, &config.notify)?;
+    let ports = sites::ports(
+        &member,
+        &steering,
+        &shards,
+        &config.notify,
+        &config.sentinel,
+    )?;
     let sites = Sites::new(member.clone(), ports, &registry)?;
     let sender = Sender::new(config.notify)?.with_plugins(plugins.clone());
     let webhooks = Webhooks::new(member.clone(), sender);

@@ -25,7 +25,7 @@ impl Scene {
         let client = group.client(0);
         eventually("the group keeps a history", async || {
             let status = client.get("/api/v1/members").await.json();
-            let is_raised = status["features"] == 2;
+            let is_raised = status["features"].as_u64() >= Some(2);
             is_raised.then_some(()).ok_or(status)
         })
         .await;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use portolan_tests::Site::{East, West};
 use portolan_tests::{
-    PowerDns, TwoSites, Writers, ahead_of_other_tests, eventually, needs_kvrocks,
+    PowerDns, RedisServer, TwoSites, Writers, ahead_of_other_tests, eventually, needs_kvrocks,
 };
 use serde_json::{Value, json};
 
@@ -127,7 +127,10 @@ async fn a_refused_credential_and_a_shard_in_one_site_are_risks_until_they_are_m
     assert_eq!(owners(&sites, "www", "default").await, json!(["east"]));
 
     sites.bind_powerdns(&powerdns, ZONE, UNICOM).await;
-    let command = format!("node set ns/{FOLLOWED} {} --site west", set.nodes[1].addr());
+    let mut options = set.nodes[1].options().clone();
+    options.host = sites.address(West).into();
+    let copy = RedisServer::start(options).await;
+    let command = format!("node add ns/{FOLLOWED} 0 {}", copy.addr());
     portolan(&sites.portolan.group, &command).await;
     reports_risks(&sites, 0).await;
 }

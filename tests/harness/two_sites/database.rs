@@ -90,6 +90,11 @@ impl TwoSites {
 }
 
 impl Database {
+    /// A new client, which finds the masters as an application would.
+    pub fn client(&self) -> ClusterClient {
+        self.client.another()
+    }
+
     /// The running nodes that say that they are masters, with their sites.
     pub async fn masters(&self) -> Vec<(String, Site)> {
         let running = self

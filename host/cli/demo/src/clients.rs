@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::task::JoinSet;
 
+pub(crate) use self::writer::connect;
 use crate::layout::{LINES, Location, Ports};
 use crate::screen::{Entry, Tone};
 

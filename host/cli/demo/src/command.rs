@@ -9,14 +9,21 @@ use crate::layout::Location;
 pub(crate) const HELP: &str = "\
 Type a command, for east or west:
   check east      what if the site died now?
+  break west      give its database too little memory; `mend west` undoes that
   evacuate east   move its traffic and data away; `return east` brings them back
   kill east       kill all its servers; `start east` starts them again
   status          what the clients get (or just Enter)
   quit            remove everything (or Ctrl-C)";
 
 /// The commands of `--play`, each with its caption.
-pub(crate) const STORY: [(&str, &str); 5] = [
+pub(crate) const STORY: [(&str, &str); 8] = [
     ("check east", "what if east died now?"),
+    (
+        "break west",
+        "a setting that nothing notices before a failover",
+    ),
+    ("check east", "and now?"),
+    ("mend west", "safe again"),
     ("evacuate east", "a planned move, while the clients go on"),
     ("return east", "and back"),
     ("kill east", "now without warning"),
@@ -27,6 +34,8 @@ pub(crate) const STORY: [(&str, &str); 5] = [
 pub(crate) enum Command {
     /// Of one site, or of each.
     Check(Option<Location>),
+    Break(Location),
+    Mend(Location),
     Evacuate(Location),
     Return(Location),
     Kill(Location),
@@ -49,6 +58,8 @@ impl FromStr for Command {
         Ok(match (verb, rest) {
             ("check", "") => Self::Check(None),
             ("check", _) => Self::Check(Some(site()?)),
+            ("break", _) => Self::Break(site()?),
+            ("mend", _) => Self::Mend(site()?),
             ("evacuate", _) => Self::Evacuate(site()?),
             ("return", _) => Self::Return(site()?),
             ("kill", _) => Self::Kill(site()?),

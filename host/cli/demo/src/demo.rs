@@ -5,16 +5,20 @@ use std::time::Instant;
 use anyhow::{bail, ensure};
 use portolan_api_types::sites;
 use portolan_site_model::{Direction, PlanRequest, PlanState};
+use redis::cmd;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
-use crate::clients::{Clients, Counts};
+use crate::clients::{Clients, Counts, connect};
 use crate::command::{Command, HELP};
 use crate::group::{Group, POLL, wait_until};
-use crate::layout::{LINES, Location, SITES, WITNESS};
+use crate::layout::{LINES, Location, Port, SITES, WITNESS};
 use crate::narrator::Narrator;
 use crate::screen::{Entry, Screen, Tone};
 use crate::servers::Servers;
+
+/// Less than an empty server needs. A replica ignores its limit until it becomes a master.
+const TOO_LITTLE: &str = "100kb";
 
 /// A command that has been given, and whose effects are under way.
 pub(crate) struct Change {
@@ -86,6 +90,8 @@ impl<'a> Demo<'a> {
             Command::Kill(site) => goal = Some(self.kill(site).await?),
             Command::Start(site) => goal = Some(self.start(site)?),
             Command::Check(site) => self.check(site).await?,
+            Command::Break(site) => self.limit_memory(site, TOO_LITTLE).await?,
+            Command::Mend(site) => self.limit_memory(site, "0").await?,
             Command::Status => {
                 self.show_routes();
                 self.note("clients", Tone::Plain, format!("so far, {counts_before}"));
@@ -141,6 +147,22 @@ impl<'a> Demo<'a> {
             Tone::Plain,
             String::from_utf8_lossy(&output.stdout).trim_end(),
         );
+        Ok(())
+    }
+
+    async fn limit_memory(&self, site: Location, limit: &str) -> anyhow::Result<()> {
+        let text = match self.servers.database {
+            Some(_) => {
+                let mut node = connect(self.servers.ports.at(site, Port::Database)).await?;
+                cmd("CONFIG")
+                    .arg(&["SET", "maxmemory", limit])
+                    .exec_async(&mut node)
+                    .await?;
+                format!("the database of {site} gets `CONFIG SET maxmemory {limit}`")
+            }
+            None => format!("{site} has no database, so nothing changes"),
+        };
+        self.note("demo", Tone::Plain, text);
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use crate::layout::{Layout, joined};
 pub struct Check {
     /// The site [default: each in turn, in short]
     site: Option<String>,
-    /// Do not try the credentials of providers now; go by their last calls
+    /// Do not try the providers now; go by their last trials
     #[arg(long)]
     no_providers: bool,
     /// Show long lists in full

@@ -3,19 +3,26 @@
 use std::cmp::Reverse;
 
 use portolan_session::table::{count, labelled_table, or_empty};
-use portolan_site_model::{Forecast, LineMove, MasterMove, QuorumForecast, Risk, SiteChange};
+use portolan_site_model::{
+    Dependency, Forecast, LineMove, MasterMove, QuorumForecast, Risk, SiteChange,
+};
 
 use crate::layout::{Layout, joined, paragraphs, span};
 
+/// How many dependencies are shown without `--all`.
+const DEPENDENCIES: usize = 40;
+
 /// What the loss of one site would do.
 pub(crate) fn loss(forecast: &Forecast, layout: Layout) -> String {
-    let outcome = match forecast.risks.is_empty() {
-        true => "everything would recover",
-        false => "NOT everything would recover",
+    let outcome = match forecast.risks.len() {
+        0 => "everything would recover",
+        risks if risks == forecast.unproven().count() => "its recovery is NOT PROVEN",
+        _ => "NOT everything would recover",
     };
     paragraphs([
         format!("If {} died now, {outcome}.", forecast.scenario.site),
         effects(forecast, layout),
+        unknowable(&forecast.unknowable),
     ])
 }
 
@@ -31,21 +38,46 @@ pub(crate) fn losses(forecasts: &[Forecast], layout: Layout) -> String {
         let quorum = if *is_kept { "kept" } else { "LOST" };
         [
             ("SITE", it.scenario.site.clone()),
-            ("CAN BE LOST", verdict(it.risks.len())),
+            (
+                "CAN BE LOST",
+                match (failed(it).len(), it.risks.len()) {
+                    (0, 1..) => "NOT PROVEN".to_owned(),
+                    (risks, _) => verdict(risks),
+                },
+            ),
             ("LINES MOVE", it.lines.len().to_string()),
             ("OLD ANSWER", or_empty(old_answer_ms(it).map(span))),
             ("FAILOVERS", it.masters.len().to_string()),
             ("QUORUM", format!("{quorum}, {} of {voters}", left.len())),
         ]
     });
-    let at_risk = forecasts.iter().map(|it| {
-        let heading = format!("Would not recover without {}:", it.scenario.site);
-        risks(&heading, &it.risks, layout)
+    let at_risk = forecasts.iter().flat_map(|it| {
+        let site = &it.scenario.site;
+        [
+            risks(
+                &format!("Would not recover without {site}:"),
+                failed(it),
+                layout,
+            ),
+            dependencies(
+                &format!("Not proven without {site}:"),
+                it,
+                it.unproven(),
+                layout,
+            ),
+        ]
     });
+    let mut beyond = Vec::new();
+    for text in forecasts.iter().flat_map(|it| &it.unknowable) {
+        if !beyond.contains(text) {
+            beyond.push(text.clone());
+        }
+    }
     paragraphs(
         [labelled_table(rows, layout.width)]
             .into_iter()
-            .chain(at_risk),
+            .chain(at_risk)
+            .chain([unknowable(&beyond)]),
     )
 }
 
@@ -71,8 +103,69 @@ pub(crate) fn effects(forecast: &Forecast, layout: Layout) -> String {
         lines(forecast, layout),
         shards(forecast, layout),
         group,
-        risks(heading, &forecast.risks, layout),
+        match forecast.scenario.change {
+            SiteChange::Loss => dependencies(
+                "Depends on:",
+                forecast,
+                forecast.dependencies.iter(),
+                layout,
+            ),
+            _ => dependencies(
+                "Not proven, and relied on:",
+                forecast,
+                forecast.unproven(),
+                layout,
+            ),
+        },
+        risks(heading, failed(forecast), layout),
     ])
+}
+
+/// The risks that are more than a lack of evidence. Those of the kind `unknown` come last.
+fn failed(forecast: &Forecast) -> &[Risk] {
+    let unproven = forecast
+        .unproven()
+        .filter(|_| forecast.scenario.change == SiteChange::Loss);
+    &forecast.risks[..forecast.risks.len().saturating_sub(unproven.count())]
+}
+
+fn dependencies<'a>(
+    heading: &str,
+    forecast: &Forecast,
+    all: impl Iterator<Item = &'a Dependency>,
+    layout: Layout,
+) -> String {
+    let rows = all.map(|it| {
+        let age_ms = it
+            .checked_ms
+            .map(|at_ms| forecast.at_ms.saturating_sub(at_ms));
+        let when = age_ms.map(|ms| {
+            if ms < 1_000 {
+                "now".to_owned()
+            } else {
+                format!("{} ago", span(ms))
+            }
+        });
+        [
+            ("STATE", it.state.to_string()),
+            ("DEPENDENCY", it.kind.to_string()),
+            ("OF", it.subject.clone()),
+            (
+                "CHECKED BY",
+                joined(it.checked_by.iter().map(|id| format!("#{id}"))),
+            ),
+            ("WHEN", or_empty(when)),
+            ("FINDING", it.message.clone()),
+        ]
+    });
+    layout.section_of(DEPENDENCIES, heading, rows)
+}
+
+fn unknowable(all: &[String]) -> String {
+    match all {
+        [] => String::new(),
+        _ => format!("Portolan cannot know:\n  {}", all.join("\n  ")),
+    }
 }
 
 pub(crate) fn risks(heading: &str, risks: &[Risk], layout: Layout) -> String {
@@ -239,6 +332,33 @@ Would not recover:
   RISK     OF          WHY
   no-copy  shop/carts  add a replica";
         assert_eq!(loss(&forecast(), Layout::default()), expected);
+    }
+
+    #[test]
+    fn what_is_unproven_is_not_called_safe_and_the_end_says_what_nobody_knows() {
+        let mut forecast = forecast();
+        let dependencies = json!([
+            {"kind": "spare", "subject": "bj", "state": "unproven", "message": "nothing checks it", "checked_by": []},
+            {"kind": "commands", "subject": "shop/cache", "state": "proven", "message": "it obeys", "checked_by": [2, 3], "checked_ms": 1_000},
+        ]);
+        forecast.dependencies = serde_json::from_value(dependencies).unwrap();
+        forecast.risks = Vec::from_iter(forecast.dependencies[0].risk());
+        (forecast.at_ms, forecast.unknowable) = (5_000, vec!["the load".to_owned()]);
+        let text = loss(&forecast, Layout::default());
+        assert!(
+            text.starts_with("If sh died now, its recovery is NOT PROVEN."),
+            "{text}"
+        );
+        let end = "\
+Depends on:
+  STATE     DEPENDENCY  OF          CHECKED BY  WHEN    FINDING
+  unproven  spare       bj                              nothing checks it
+  proven    commands    shop/cache  #2, #3      4s ago  it obeys
+
+Portolan cannot know:
+  the load";
+        assert!(text.ends_with(end), "{text}");
+        assert!(losses(&[forecast], Layout::default()).contains("NOT PROVEN"));
     }
 
     #[test]

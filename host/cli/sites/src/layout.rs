@@ -27,9 +27,19 @@ impl Layout {
     pub(crate) fn section<const N: usize>(
         self,
         heading: &str,
+        rows: impl Iterator<Item = [(&'static str, String); N]>,
+    ) -> String {
+        self.section_of(ROWS, heading, rows)
+    }
+
+    /// The same with another limit of rows.
+    pub(crate) fn section_of<const N: usize>(
+        self,
+        limit: usize,
+        heading: &str,
         mut rows: impl Iterator<Item = [(&'static str, String); N]>,
     ) -> String {
-        let shown = rows.by_ref().take(self.at_most(ROWS));
+        let shown = rows.by_ref().take(self.at_most(limit));
         let table = labelled_table(shown, self.width.map(|it| it.saturating_sub(2)));
         let more = match rows.count() {
             0 if table.is_empty() => return table,

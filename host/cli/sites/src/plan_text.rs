@@ -8,6 +8,9 @@ use portolan_site_model::{
 use crate::forecast_text::effects;
 use crate::layout::{Layout, paragraphs, span};
 
+/// No handover takes longer, unless something has gone wrong.
+const LONG_STALL_MS: u64 = 5_000;
+
 pub(crate) fn table(plans: &[Plan], width: Option<u16>) -> String {
     let rows = plans.iter().map(|plan| {
         let current = plan.current().filter(|_| plan.state != PlanState::Proposed);
@@ -163,7 +166,16 @@ fn report(plan: &Plan) -> Vec<String> {
             .iter()
             .map(|it| format!("not as forecast: {it}")),
     );
-    if plan.state == PlanState::Done && report.differences.is_empty() {
+    lines.extend(report.unproven.iter().map(|it| format!("not proven: {it}")));
+    let has_stalled = report
+        .longest_stall
+        .as_ref()
+        .is_some_and(|it| it.duration_ms > LONG_STALL_MS);
+    if plan.state == PlanState::Done
+        && report.differences.is_empty()
+        && report.unproven.is_empty()
+        && !has_stalled
+    {
         lines.push("everything went as forecast".to_owned());
     }
     if let (Some(at_ms), None) = (plan.return_at_ms, plan.undone_by) {

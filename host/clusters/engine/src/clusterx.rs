@@ -96,8 +96,19 @@ pub(crate) trait Clusterx: Engine {
         let is_held = before.is_held;
         let mode = PushMode { force, is_held };
         let after = self.set_nodes(node, id, topology, mode).await?;
-        // Once the node is linked, any further writes come from its master. One that is noted adds to its own only
-        // as a master.
+        // A node that is linked already has writes of its master beyond the limit, and only the logs show others among them.
+        if let Some(from) =
+            limit.filter(|it| after.is_linked && !is_recorded && after.sequence > *it)
+            && let Some(LogComparison::Diverged { missing, .. }) =
+                self.compare_with_master(node, id, topology, from).await
+        {
+            return Ok(Pushed::Strayed(StrayWrites {
+                writes: missing,
+                sequence: after.sequence,
+                has_topology: true,
+            }));
+        }
+        // One that is noted adds to its own only as a master.
         let limit =
             limit.filter(|_| !after.is_linked && (!is_recorded || before.role == Role::Master));
         // A replica may have got the new master's writes through the old one.

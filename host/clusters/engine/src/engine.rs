@@ -11,6 +11,7 @@ use crate::link;
 use crate::migration::{Arrival, Migration, Started, Stopped, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, Statistics};
+use crate::profile::Profile;
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
 
@@ -94,6 +95,11 @@ pub trait Engine: Send + Sync {
     /// Checks that a node would let a replica with this login follow it.
     async fn admits_replica(&self, _: &NodeAccess, _login: &NodeAccess) -> Result<(), NodeError> {
         Ok(())
+    }
+
+    /// How a node is set up.
+    async fn profile(&self, _: &NodeAccess) -> Result<Profile, NodeError> {
+        Err(NodeError::Unsupported("does not show its settings".into()))
     }
 
     /// Lets a held replica follow its master again. It must have this topology already. Idempotent.

@@ -26,6 +26,7 @@ use crate::link::{NodeConnections, command};
 use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
+use crate::profile::{Asked, Profile};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
 use crate::{rehearsal, risks, write_test};
@@ -119,6 +120,11 @@ impl Engine for Kvrocks {
 
     async fn rehearse(&self, node: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
         rehearsal::run(EngineKind::Kvrocks, ClusterMode::Sharded, node).await
+    }
+
+    async fn profile(&self, node: &NodeAccess) -> Result<Profile, NodeError> {
+        let links = &self.links;
+        Asked { links, node }.as_kvrocks().await
     }
 
     async fn admits_replica(&self, node: &NodeAccess, login: &NodeAccess) -> Result<(), NodeError> {

@@ -7,6 +7,7 @@
 //! * `node`, `figures`, `topology`, `forks`, `failover`, `migration`: the arguments and results of an engine.
 //! * `strays`: finds the writes that only a future replica has.
 //! * `risks`: finds the settings that invite the loss of data. `write_test` tries a write, `rehearsal` a failover.
+//! * `profile`: compares a replica with its master.
 //! * `engine`: the port; `engines` picks the engine for a kind of server.
 //! * `kvrocks`, `redis`: the engines for real servers; `link` holds their connections, `info` reads `INFO`.
 //! * `standalone`: the engine for replica sets of all three; `sentinel` asks a Sentinel about one.
@@ -31,6 +32,7 @@ mod link;
 mod migration;
 mod names;
 mod node;
+mod profile;
 mod redis;
 mod rehearsal;
 mod risks;
@@ -63,6 +65,7 @@ pub use self::node::{
     ClusterState, Inspection, Lineage, NodeAccess, NodeError, PING_BYTES, Peer, Probe,
     SHORTEST_WRITE, SinceStart, SlotStatistics, Statistics, WriteRefusal,
 };
+pub use self::profile::{Difference, Profile, Severity};
 pub use self::redis::Redis;
 pub use self::sentinel::{WatchedMaster, watched_by_sentinel};
 pub use self::slots::{InvalidSlots, SLOTS, SlotRange, SlotSet, even_split, parse_ranges};

@@ -37,6 +37,7 @@ use crate::names::{NodeAddr, NodeId};
 use crate::node::{
     Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
 };
+use crate::profile::{Asked, KnownCommands, Profile};
 use crate::slots::{SLOTS, SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
 use crate::{rehearsal, risks, write_test};
@@ -56,6 +57,7 @@ pub struct Redis {
     slow_links: NodeConnections,
     turns: Turns,
     last_writes: LastWrites,
+    commands: KnownCommands,
 }
 
 impl Redis {
@@ -66,6 +68,7 @@ impl Redis {
             slow_links: NodeConnections::patient(client_name, MOVING),
             turns: Turns::default(),
             last_writes: LastWrites::default(),
+            commands: KnownCommands::default(),
         }
     }
 
@@ -181,6 +184,11 @@ impl Engine for Redis {
 
     async fn rehearse(&self, node: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
         rehearsal::run(EngineKind::Redis, ClusterMode::Sharded, node).await
+    }
+
+    async fn profile(&self, node: &NodeAccess) -> Result<Profile, NodeError> {
+        let links = &self.links;
+        Asked { links, node }.as_redis(&self.commands).await
     }
 
     async fn admits_replica(&self, node: &NodeAccess, login: &NodeAccess) -> Result<(), NodeError> {

@@ -25,6 +25,7 @@ use crate::link::{NodeConnections, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
 use crate::names::NodeId;
 use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, SinceStart, Statistics};
+use crate::profile::Profile;
 use crate::redis::Redis;
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Role, Topology};
@@ -206,6 +207,10 @@ impl Engine for Standalone {
 
     async fn rehearse(&self, node: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
         rehearsal::run(self.kind(), ClusterMode::ReplicaSet, node).await
+    }
+
+    async fn profile(&self, node: &NodeAccess) -> Result<Profile, NodeError> {
+        self.server().profile(node).await
     }
 
     async fn admits_replica(&self, node: &NodeAccess, login: &NodeAccess) -> Result<(), NodeError> {

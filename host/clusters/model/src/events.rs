@@ -80,6 +80,14 @@ impl EventKind {
     }
 }
 
+/// Whether an event tells of a loss, or of a change of master that nobody has asked for.
+pub fn is_mishap(event: &Event) -> bool {
+    match event.kind {
+        EventKind::Failover => !event.text.contains(", as requested"),
+        kind => kind == EventKind::WritesLost,
+    }
+}
+
 impl fmt::Display for EventKind {
     /// As in JSON: `node-down`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

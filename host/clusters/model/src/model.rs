@@ -74,6 +74,20 @@ pub struct Shard {
     /// What its master has lost, until an operator accepts that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Loss>,
+    /// What its chosen master lacks, until that has taken over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shortfall: Option<Shortfall>,
+}
+
+/// The writes of a master that had not reached its successor when that was chosen.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shortfall {
+    /// The master.
+    pub of: NodeId,
+    /// Its last known sequence number.
+    pub had: u64,
+    /// That of the successor.
+    pub got: u64,
 }
 
 /// A failover from a master that answers. The master alone gets a topology in which its successor owns its slots, so

@@ -1,5 +1,6 @@
 //! The options and settings that an operator can change.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -156,6 +157,9 @@ pub struct ClusterSettings {
     /// How far a replica may be behind and still get readers; written like `failover_max_lag`, and `auto` if left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replica_max_lag: Option<MaxLag>,
+    /// In what its replicas may differ from their masters: names of settings, `users`, `modules`, `commands` or `version`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub accepted_differences: BTreeSet<String>,
 }
 
 impl ClusterSettings {
@@ -182,6 +186,18 @@ impl ClusterSettings {
             0,
             100,
         )?;
+        let accepted = &self.accepted_differences;
+        within("accepted_differences", Some(accepted.len() as u64), 0, 100)?;
+        let is_name = |it: &String| {
+            let is_allowed = |byte: u8| {
+                byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_.".contains(&byte)
+            };
+            (1..=100).contains(&it.len()) && it.bytes().all(is_allowed)
+        };
+        if !accepted.iter().all(is_name) {
+            let reason = "takes names in lower case, as `portolan site check` shows them";
+            return Err(("accepted_differences", reason.to_owned()));
+        }
         within("probe_interval_ms", self.probe_interval_ms, 100, 3_600_000)?;
         within("probe_timeout_ms", self.probe_timeout_ms, 10, 60_000)?;
         within(

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::error::ShardsError;
-use crate::model::{Cluster, NewNode, Shard};
+use crate::model::{Cluster, NewNode, Node, Shard};
 use crate::names::Name;
 
 /// The priority of a server whose operator has set none.
@@ -75,22 +75,19 @@ impl Cluster {
     /// Whether one of its nodes stands at a site, or waits for the return of one.
     pub fn has_sites(&self) -> bool {
         self.nodes()
-            .any(|(_, it)| it.placement.site.is_some() || it.evacuation.is_some())
+            .any(|(_, it)| it.site().is_some() || it.evacuation.is_some())
     }
 }
 
 impl Shard {
     /// The sites of its nodes.
     pub fn sites(&self) -> BTreeSet<&str> {
-        self.nodes
-            .iter()
-            .filter_map(|node| node.placement.site.as_deref())
-            .collect()
+        self.nodes.iter().filter_map(Node::site).collect()
     }
 
     /// The site of its master.
     pub fn master_site(&self) -> Option<&str> {
-        self.master()?.placement.site.as_deref()
+        self.master()?.site()
     }
 }
 
@@ -124,7 +121,7 @@ fn in_one_place(cluster: &Cluster) -> impl Iterator<Item = String> {
         let [first, _, ..] = &shard.nodes[..] else {
             return None;
         };
-        let (site, host) = (&first.placement.site, first.addr.host());
+        let (site, host) = (first.site(), first.addr.host());
         let mut nodes = shard.nodes.iter();
         match site {
             Some(site) if nodes.clone().all(|it| it.is_at(site)) => {

@@ -1,4 +1,4 @@
-//! The documents of feature level 2 with all fields that it has added: `tests/level-2.json`. Every later release reads
+//! The documents of each feature level with all fields that it has added: `tests/level-N.json`. Every later release reads
 //! them whole, and a group that is not upgraded yet gets none of their new fields.
 
 use portolan_consensus::Journal;
@@ -27,7 +27,11 @@ fn has_all(written: &Value, fixture: &Value) -> bool {
 }
 
 fn is_read_whole<D: Document>(key: &str) {
-    let fixture = &serde_json::from_str::<Value>(FIXTURE).unwrap()[key];
+    is_read_whole_from::<D>(FIXTURE, key);
+}
+
+fn is_read_whole_from<D: Document>(all: &str, key: &str) {
+    let fixture = &serde_json::from_str::<Value>(all).unwrap()[key];
     let document: D = decode(key, fixture.to_string().as_bytes()).unwrap();
     let written = serde_json::from_slice(&encode(&document)).unwrap();
     assert!(has_all(&written, fixture), "{key}: {written}");
@@ -41,6 +45,11 @@ fn the_documents_of_level_2_are_read_whole() {
     is_read_whole::<Migrations>("migrations/ns/c");
     is_read_whole::<Readings>("reached/ns/c");
     is_read_whole::<Journal<EventKind>>("events/ns/c");
+}
+
+#[test]
+fn the_documents_of_level_3_are_read_whole() {
+    is_read_whole_from::<Cluster>(include_str!("../tests/level-3.json"), "cluster/ns/set");
 }
 
 #[test]

@@ -40,22 +40,22 @@ pub use automatic::{Automatic, Hours};
 pub use control::{Controller, SiteLoss};
 pub use error::{ShardsError, TopologyError};
 pub use evacuation::{EvacuationMark, Relocation};
-pub use events::{Event, EventKind};
+pub use events::{Event, EventKind, is_mishap};
 pub use group::{DownVotes, Group};
 pub use keys::CLUSTERS as CLUSTER_PREFIX;
 pub use migration::{Job, JobState, JobView};
 pub use model::{Cluster, Loss, Node, Outage, Shard, ShardTraits};
 pub use names::{ClusterRef, Name};
-pub use nodes::PushReport;
+pub use nodes::{Comparison, Link, PushReport, Rehearsal};
 pub use options::{ClusterSettings, InvalidLag, MaxLag, ShardsOptions};
 pub use outlook::{Obstacle, ObstacleKind, ShardOutlook, Successor};
 pub use placement::Placement;
 pub use plans::{Explanation, Plan, PlanRequest, PlanState, PlanView, PlannedMove, RejectedMove};
 pub use policy::{NoPolicies, Policies, PolicyFailure};
 pub use portolan_cluster_model::sealed::SEALED;
-pub use portolan_engine::TlsSettings;
+pub use portolan_engine::{Severity, TlsSettings};
 pub use portolan_sandbox::migration::{Budget, Trigger};
-pub use service::{ClusterAtSites, HandoverReport, InstanceReport, NodeDetails};
+pub use service::{ClusterAtSites, HandoverReport, InstanceReport, NODES_AT_ONCE, NodeDetails};
 pub use service::{
     ClusterStatus, FailoverRequest, ImportRequest, JobAction, MigrationRequest, NewCluster,
     NewNodes, SentinelSource,

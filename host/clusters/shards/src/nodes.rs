@@ -1,5 +1,6 @@
 //! The nodes of clusters: probes them, and gives them their topology.
 
+mod comparison;
 mod desired;
 mod identity;
 mod push;
@@ -16,11 +17,13 @@ use portolan_engine::{
 };
 use tokio::time::timeout;
 
+pub use self::comparison::{Comparison, Link};
 pub(crate) use self::desired::DesiredTopology;
 pub use self::push::PushReport;
 pub(crate) use self::push::Unreached;
 pub(crate) use self::rehearsal::Blocker;
-use self::rehearsal::Blockers;
+pub use self::rehearsal::Rehearsal;
+use self::rehearsal::{Blockers, Rehearsals};
 use self::reserved::ReservedNodes;
 use crate::error::ShardsError;
 use crate::migration::Job;
@@ -46,6 +49,7 @@ pub(crate) struct Nodes {
     pub(crate) last_answers: LastAnswers,
     pub(crate) reserved: ReservedNodes,
     pub(crate) blockers: Blockers,
+    pub(crate) rehearsals: Rehearsals,
     /// Held during the pause between two looks at a master that has ended. Many of those share one rate.
     pub(crate) pace: Arc<tokio::sync::Mutex<()>>,
 }
@@ -60,6 +64,7 @@ impl Nodes {
             last_answers: LastAnswers::default(),
             reserved: ReservedNodes::default(),
             blockers: Blockers::default(),
+            rehearsals: Rehearsals::default(),
             pace: Arc::default(),
         }
     }

@@ -1,6 +1,7 @@
 //! The operations on sharded clusters that the API offers.
 
 mod clusters;
+mod evidence;
 mod failover;
 mod handover;
 mod handover_batch;
@@ -22,6 +23,7 @@ mod tls;
 mod trial;
 
 pub use clusters::{NewCluster, NewNodes};
+pub use evidence::NODES_AT_ONCE;
 pub use failover::FailoverRequest;
 pub use handover_batch::HandoverReport;
 pub use import::ImportRequest;

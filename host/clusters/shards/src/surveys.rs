@@ -19,7 +19,7 @@ pub(crate) struct NodeAnswers {
     /// The version of the cluster at that time, and its nodes in the order of the answers.
     version: u64,
     ids: Vec<NodeId>,
-    seen: Vec<ProbeResult>,
+    pub(crate) seen: Vec<ProbeResult>,
     pub(crate) settings: Vec<FailoverSettings>,
     /// What was known before of the masters that have not answered.
     pub(crate) readings: Vec<(NodeId, DataReading)>,

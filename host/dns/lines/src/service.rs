@@ -90,6 +90,12 @@ pub struct Service {
     /// Survivor mode, if enabled: its sites keep its lines served while the group has no quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survivor: Option<SurvivorMode>,
+    /// How long its clients may fail after the loss of a site. A longer forecast is a risk. If left out, less than a day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_recovery_ms: Option<u64>,
+    /// How much a shard of its cluster may lose with a site: writes of Kvrocks, bytes of Redis and Valkey.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_data_loss: Option<u64>,
 }
 
 /// The settings of survivor mode.
@@ -240,6 +246,14 @@ impl Service {
         self.check.is_none() && self.policy.is_none() && renamed() == *other
     }
 
+    /// The cluster that it follows or points to, as `namespace/name`.
+    pub fn cluster(&self) -> Option<String> {
+        match &self.target {
+            Target::Cluster(it) => Some(format!("{}/{}", it.namespace, it.cluster)),
+            Target::Sites(_) => self.follow.as_ref().map(ToString::to_string),
+        }
+    }
+
     /// The absolute name of its records.
     pub fn domain(&self) -> Result<DomainName, InvalidValue> {
         DomainName::in_zone(&self.record, &self.zone)
@@ -274,6 +288,12 @@ impl Service {
             return fail(
                 "survivor",
                 "has one site at a time take a line over, so `spread` must be left out",
+            );
+        }
+        if self.max_data_loss.is_some() && self.cluster().is_none() {
+            return fail(
+                "max_data_loss",
+                "is about a cluster; have the service follow one, or point to its nodes",
             );
         }
         self.check_choice()?;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 
-use portolan_dns::{Family, InvalidField, LineCode, SiteCode};
+use portolan_dns::{DomainName, Family, InvalidField, LineCode, SiteCode};
 use portolan_health::{Check, Detection, validate_methods};
 use portolan_types::{Document, MemberId};
 use schemars::JsonSchema;
@@ -20,6 +20,8 @@ pub const STANDARD_PRIORITY: u32 = 100;
 const MAX_ADDRESSES: usize = 16;
 /// Far more than a group has at one site.
 const MAX_OTHER_MEMBERS: usize = 64;
+/// A wildcard covers a whole subdomain, so few are needed.
+const MAX_OWN_NAMES: usize = 256;
 
 /// A site, as operators configure it and as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -37,6 +39,10 @@ pub struct Site {
     /// The other members at this site. They only count for forecasts and evacuations.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub other_members: BTreeSet<MemberId>,
+    /// The names of fixed records that may go down with it; `*.sh.example.com` stands for all below. Forecasts report the
+    /// other records that have its addresses.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub own_names: BTreeSet<DomainName>,
     /// The lines that it serves.
     #[serde(default)]
     pub lines: Vec<SiteLine>,
@@ -270,6 +276,11 @@ impl Site {
             let count = self.other_members.len();
             let sentence = format!("has {count} entries; the most is {MAX_OTHER_MEMBERS}");
             return Err(InvalidField::new("other_members", sentence));
+        }
+        if self.own_names.len() > MAX_OWN_NAMES {
+            let count = self.own_names.len();
+            let sentence = format!("has {count} entries; the most is {MAX_OWN_NAMES}");
+            return Err(InvalidField::new("own_names", sentence));
         }
         if self.weight == Some(0) {
             let sentence = "is 0, which would serve nobody; drain the site instead";

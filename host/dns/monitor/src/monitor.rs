@@ -94,6 +94,21 @@ impl HealthMonitor {
         members.reports()
     }
 
+    /// Probes a target once, beside its routine, and with all the time that its check allows.
+    pub async fn try_now(&self, target: &Target) -> Result<Probed, ProbeFailure> {
+        self.probe(target, TargetState::Up).await
+    }
+
+    /// What this member's routine has last found at a target: when it was up, or why it is down. None without a verdict.
+    pub fn last_result(&self, target: &TargetId) -> Option<Result<u64, String>> {
+        let seen = self.observations.of(target)?;
+        match seen.state {
+            TargetState::Up => Some(Ok(seen.last_up_ms)),
+            TargetState::Down => Some(Err(seen.reason)),
+            _ => None,
+        }
+    }
+
     /// Keeps a task for each target of the newest snapshot, which probes it at its own pace.
     async fn probe_all(self: &Arc<Self>) {
         let mut tasks: BTreeMap<TargetId, AbortOnDropHandle<()>> = BTreeMap::new();

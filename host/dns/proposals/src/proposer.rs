@@ -231,6 +231,8 @@ impl Proposer {
             adopt: false,
             update_only: all_data().any(|data| data.values.iter().any(|value| !value.enabled)),
             survivor: None,
+            max_recovery_ms: None,
+            max_data_loss: None,
         })
     }
 

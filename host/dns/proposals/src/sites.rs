@@ -110,6 +110,7 @@ impl SitePool {
             name: String::new(),
             member: None,
             other_members: Default::default(),
+            own_names: Default::default(),
             lines: Vec::new(),
             fallback: None,
             addresses,

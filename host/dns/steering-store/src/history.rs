@@ -6,12 +6,13 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{decode, encode};
-use portolan_consensus::{Space, Txn};
+use portolan_consensus::{Feature, Space, Txn};
 use portolan_dns::{BindingName, RecordData, RecordKey, ZoneName};
-use portolan_types::{Document, Revision};
+use portolan_types::{Document, Revision, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::former_answers::FormerAnswers;
 use super::keys::zone_name;
 use super::{ActiveCopy, SteeringStore, keys};
 use crate::error::SteeringError;
@@ -45,6 +46,9 @@ pub struct HistoryEntry {
 pub struct History {
     /// At most [`History::MAX_ENTRIES`].
     pub entries: VecDeque<HistoryEntry>,
+    /// What resolvers may still have from before all changes, also those that are no longer listed. From feature level 3.
+    #[serde(default, skip_serializing_if = "FormerAnswers::is_empty")]
+    pub former_answers: FormerAnswers,
 }
 
 impl Document for History {}
@@ -186,6 +190,34 @@ impl<'a> ZoneHistories<'a> {
         Ok(entries.into_iter().rev().collect())
     }
 
+    /// What resolvers may still have of a zone. It looks at the listed changes, too, which an earlier release or a site
+    /// without the group may have made.
+    pub async fn former_answers(self, zone: &ZoneName) -> Result<FormerAnswers, SteeringError> {
+        let stored = self
+            .store
+            .load::<History>(&keys::history(zone), Stale)
+            .await?;
+        let History {
+            entries,
+            mut former_answers,
+        } = stored.map(|it| it.document).unwrap_or_default();
+        for HistoryEntry {
+            at_ms, key, before, ..
+        } in &entries
+        {
+            former_answers.add(key, before.as_ref(), *at_ms, false);
+        }
+        Ok(former_answers)
+    }
+
+    /// The zones that have a history.
+    pub async fn zones(self) -> Result<Vec<ZoneName>, SteeringError> {
+        let state = self.store.member.state(Stale).await?;
+        let rows = state.list(Space::Steering, keys::HISTORIES);
+        rows.map(|row| zone_name(&row.key[keys::HISTORIES.len()..]))
+            .collect()
+    }
+
     /// Adds a change of a zone's history to a transaction, which then fails if somebody else changes the
     /// history first. A damaged history starts anew.
     pub async fn amend(
@@ -201,6 +233,10 @@ impl<'a> ZoneHistories<'a> {
         let history = record.and_then(|record| decode(&key, &record.value).ok());
         let mut history: History = history.unwrap_or_default();
         change(&mut history);
+        history.former_answers.expire(now_ms());
+        if !self.store.member.has_feature(Feature::Evidence) {
+            history.former_answers = FormerAnswers::default();
+        }
         let txn = txn.guard(Space::Steering, key.as_str(), revision);
         Ok(txn.put(Space::Steering, key, history.encode()))
     }

@@ -87,7 +87,11 @@ pub fn check_revision(
 
 /// Refuses a field that members of the previous release cannot read.
 fn check_level(member: &Member, field: &str, is_set: bool) -> Result<(), SteeringError> {
-    match is_set && !member.has_feature(Feature::AddressHealth) {
+    let feature = match field {
+        "own_names" | "max_recovery_ms" | "max_data_loss" => Feature::Evidence,
+        _ => Feature::AddressHealth,
+    };
+    match is_set && !member.has_feature(feature) {
         true => Err(SteeringError::Unavailable(format!(
             "`{field}` needs this release on all members; finish the upgrade, and try again"
         ))),

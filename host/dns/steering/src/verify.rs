@@ -22,7 +22,7 @@ use portolan_consensus::Consistency::Stale;
 use portolan_dns::ZoneName;
 use portolan_steering_store::{Scope, SteeringError, SteeringStore, ZoneCopy};
 use portolan_types::MemberId;
-use portolan_verify::{Servers, Verifier, ZoneSetup};
+use portolan_verify::{Endpoint, Servers, Verifier, VerifySettings, ZoneSetup};
 
 pub use self::confirm::holds_addresses;
 pub(crate) use self::delays::measure_delays;
@@ -47,6 +47,29 @@ impl ZoneVerifier {
     /// do, or if that is not known.
     pub fn serving_members(&self, copy: &ZoneCopy) -> BTreeSet<MemberId> {
         self.inboxes.peek(copy, |known| known.members.clone())
+    }
+
+    /// Asks all members whether they answer for a zone of the provider `local`.
+    pub async fn find_serving_members(
+        &self,
+        copy: &ZoneCopy,
+    ) -> Result<BTreeSet<MemberId>, SteeringError> {
+        let held = self.connections.binding_at(copy, Stale).await?;
+        let setup = ZoneSetup {
+            zone: &copy.zone,
+            verify: &VerifySettings::default(),
+            views: Vec::new(),
+            plugin_settings: &held.stored.document.settings,
+            speaks_dns: false,
+            is_local: true,
+            has_services: true,
+        };
+        let servers = self.verifier.find(&setup).await.servers.into_iter();
+        let members = servers.filter_map(|it| match it.endpoint {
+            Endpoint::Member(id) => Some(id),
+            _ => None,
+        });
+        Ok(members.collect())
     }
 
     /// The servers that are asked for a zone at one of its providers.

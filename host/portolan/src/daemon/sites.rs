@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use portolan_alerts::SendOptions;
 use portolan_consensus::Member;
+use portolan_sentinel::SentinelOptions;
 use portolan_shards::Shards;
 use portolan_site_data::SiteData;
 use portolan_site_traffic::SiteTraffic;
@@ -18,6 +19,7 @@ pub(super) fn ports(
     steering: &Arc<Steering>,
     shards: &Arc<Shards>,
     notify: &SendOptions,
+    sentinel: &SentinelOptions,
 ) -> Result<Ports, DaemonError> {
     Ok(Ports {
         traffic: Arc::new(SiteTraffic::new(Arc::clone(steering))),
@@ -26,5 +28,8 @@ pub(super) fn ports(
             notify.extra_ca_file.as_deref(),
             notify.private_networks.clone(),
         )?,
+        sentinel_port: sentinel
+            .listen
+            .map(|it| sentinel.advertised(it, member.advertise())),
     })
 }

@@ -1,5 +1,7 @@
 //! Sends the request of a hook.
 
+use std::io;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -12,8 +14,12 @@ use portolan_types::now_ms;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, StatusCode};
 use serde_json::json;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
 
 use crate::progress::millis;
+
+const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 
 /// Calls hooks, at the addresses that this member's configuration allows.
 pub struct HookCaller {
@@ -50,7 +56,7 @@ impl HookCaller {
     }
 
     /// Where a call may connect to. It is an error if its URL names another address.
-    pub(crate) fn reach(&self, call: &HookCall) -> Result<Reach, SitesError> {
+    fn reach(&self, call: &HookCall) -> Result<Reach, SitesError> {
         let reach = Reach {
             family: None,
             private: call.allow_private,
@@ -60,6 +66,30 @@ impl HookCaller {
             .admit_url(&call.url()?)
             .map_err(|error| SitesError::invalid("call.url", error.to_string()))?;
         Ok(reach)
+    }
+
+    /// Connects to the server of a call, as the call would. It sends nothing, because any request may have effects.
+    pub(crate) async fn connect(&self, call: &HookCall) -> Result<(), SitesError> {
+        let (reach, url) = (self.reach(call)?, call.url()?);
+        let (host, port) = (
+            url.host_str().unwrap_or_default(),
+            url.port_or_known_default().unwrap_or_default(),
+        );
+        let connected = async {
+            let found = lookup_host((host.trim_matches(['[', ']']), port)).await?;
+            let admitted = reach
+                .admit(host, found.map(|it| it.ip()).collect())
+                .map_err(io::Error::other)?;
+            let addresses =
+                Vec::from_iter(admitted.into_iter().map(|it| SocketAddr::new(it, port)));
+            TcpStream::connect(addresses.as_slice()).await
+        };
+        let connected = timeout(CONNECT_WITHIN, connected)
+            .await
+            .unwrap_or_else(|late| Err(late.into()));
+        connected.map(drop).map_err(|error| {
+            SitesError::Unavailable(format!("no connection to {host}:{port}: {error}"))
+        })
     }
 
     /// The body of the answer is never read: it might repeat the credential.

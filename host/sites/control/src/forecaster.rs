@@ -4,15 +4,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_consensus::Member;
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::{Feature, Member};
 use portolan_site_model::{
-    Data, Forecast, Plan, Risk, RiskKind, Scenario, SiteChange, SiteView, SitesError, Traffic,
+    AddressBook, Data, Dependency, DependencyKind, Effort, Evidence, Forecast, Hook, Plan, Proof,
+    QuorumForecast, Risk, RiskKind, Scenario, SiteChange, SiteView, SitesError, Traffic,
     is_same_site,
 };
-use portolan_types::now_ms;
+use portolan_types::{MemberId, now_ms};
 
+use crate::catalogue::Entry as _;
 use crate::progress::SitesState;
-use crate::quorum;
+use crate::witness::Witness;
+use crate::{group_evidence, quorum};
 
 /// Only the leader knows the last probes, the providers' quotas and which members answer, so the others ask it.
 pub(crate) const TOPIC: &str = "sites.forecast";
@@ -25,6 +29,7 @@ pub(crate) struct Forecaster {
     pub(crate) member: Member,
     pub(crate) traffic: Arc<dyn Traffic>,
     pub(crate) data: Arc<dyn Data>,
+    pub(crate) witness: Arc<Witness>,
 }
 
 impl Forecaster {
@@ -103,14 +108,14 @@ impl Forecaster {
     pub(crate) async fn one(
         &self,
         scenario: &Scenario,
-        asks_providers: bool,
+        effort: Effort,
     ) -> Result<Forecast, SitesError> {
         let leader = self.member.leadership().borrow().leader;
         let Some(leader) = leader.filter(|it| *it != self.member.id()) else {
-            return self.here(scenario, asks_providers).await;
+            return self.here(scenario, effort).await;
         };
         // Plain data, so serde_json cannot fail on it.
-        let question = serde_json::to_vec(&(scenario, asks_providers)).unwrap_or_default();
+        let question = serde_json::to_vec(&(scenario, effort == Effort::Full)).unwrap_or_default();
         let answer: Answer = match self
             .member
             .ask(leader, TOPIC, question, ANSWER_WITHIN)
@@ -130,7 +135,7 @@ impl Forecaster {
     pub(crate) async fn answer(&self, question: &[u8]) -> Vec<u8> {
         let answer: Answer = match serde_json::from_slice(question) {
             Ok((scenario, asks_providers)) => self
-                .here(&scenario, asks_providers)
+                .here(&scenario, effort_of(asks_providers))
                 .await
                 .map_err(|it| it.to_string()),
             Err(error) => Err(error.to_string()),
@@ -138,43 +143,41 @@ impl Forecaster {
         serde_json::to_vec(&answer).unwrap_or_default()
     }
 
-    async fn here(
-        &self,
-        scenario: &Scenario,
-        asks_providers: bool,
-    ) -> Result<Forecast, SitesError> {
+    /// Stores the sites of the nodes that only their addresses place.
+    pub(crate) async fn locate(&self) -> Result<AddressBook, SitesError> {
+        let book = self.traffic.addresses().await?;
+        if self.member.has_feature(Feature::Evidence) {
+            self.data.locate(&book).await?;
+        }
+        Ok(book)
+    }
+
+    async fn here(&self, scenario: &Scenario, effort: Effort) -> Result<Forecast, SitesError> {
         self.member.confirm_leadership().await?;
+        let (book, site) = (self.locate().await?, &scenario.site);
         let (sites, view) = (self.traffic.sites().await?, self.member.view());
         let (_, (_, election_ms)) = self.member.timing();
         let whole = quorum::without(&view, &sites, BTreeSet::new(), election_ms);
-        let rest = quorum::without(
-            &view,
-            &sites,
-            quorum::members_at(&sites, &scenario.site),
-            election_ms,
-        );
+        let rest = quorum::without(&view, &sites, quorum::members_at(&sites, site), election_ms);
         // A planned move stops no member.
         let acting = if scenario.change == SiteChange::Loss {
             &rest
         } else {
             &whole
         };
-        let data = self.data.forecast(scenario, acting).await?;
+        let data = self.data.forecast(scenario, acting, &book, effort).await?;
         let traffic = self
             .traffic
-            .forecast(scenario, acting, &data, asks_providers)
+            .forecast(scenario, acting, &data, effort)
             .await?;
         let mut risks = [traffic.risks, data.risks].concat();
-        risks.extend(quorum::risk(&view, &scenario.site, acting));
+        risks.extend(quorum::risk(&view, site, acting));
         if self.member.quota().is_reserve_spent() {
-            risks.push(Risk::new(
-                RiskKind::Quota,
-                "store",
-                "the store has no room for a failover: raise limits.max_live_bytes",
-            ));
+            let message = "the store has no room for a failover: raise limits.max_live_bytes";
+            risks.push(Risk::new(RiskKind::Quota, "store", message));
         }
-        risks.sort_by_key(|it| it.kind);
-        Ok(Forecast {
+        let answering = quorum::answering(&view, election_ms);
+        let mut forecast = Forecast {
             scenario: scenario.clone(),
             at_ms: now_ms(),
             risks,
@@ -185,7 +188,122 @@ impl Forecaster {
             } else {
                 rest
             },
-        })
+            dependencies: Vec::new(),
+            unknowable: vec!["whether the other sites can carry the load".to_owned()],
+        };
+        let mut evidence = self.of_group(scenario, &forecast.quorum, &book).await?;
+        for part in [traffic.evidence, data.evidence] {
+            evidence.decided.extend(part.decided);
+            evidence.needs.extend(part.needs);
+            forecast.unknowable.extend(part.unknowable);
+        }
+        let mut survivors = forecast.quorum.left.clone();
+        // A plan begins on this member.
+        survivors.extend((scenario.change != SiteChange::Loss).then_some(self.member.id()));
+        let hearing = self
+            .witness
+            .hear(evidence.needs, &survivors, &answering, effort)
+            .await;
+        let lost = &forecast.quorum.lost;
+        match group_evidence::discovery(&hearing.sentinel_ports, lost, (&book, site)) {
+            Some(discovery) => evidence
+                .decided
+                .extend(data.replica_sets.first().map(|_| discovery)),
+            None => {
+                let unnamed = data
+                    .replica_sets
+                    .iter()
+                    .find(|it| !traffic.published.contains(*it));
+                forecast.unknowable.extend(unnamed.map(|name| {
+                    format!("how clients find the master of a replica set such as {name}, with neither a Sentinel port nor a record")
+                }));
+            }
+        }
+        conclude(
+            &mut forecast,
+            self.member.id(),
+            evidence.decided,
+            hearing.dependencies,
+        );
+        Ok(forecast)
+    }
+
+    async fn of_group(
+        &self,
+        scenario: &Scenario,
+        quorum: &QuorumForecast,
+        book: &AddressBook,
+    ) -> Result<Evidence, SitesError> {
+        let store = &self.witness.store;
+        let (hooks, (_, state)) = (
+            store.list::<Hook>(Hook::KEYS, Stale).await?,
+            store.state(Stale).await?,
+        );
+        let mut evidence = Evidence {
+            needs: group_evidence::hooks(
+                &hooks,
+                scenario,
+                state.evacuation.as_ref().map(|it| &it.phases),
+            ),
+            ..Evidence::default()
+        };
+        if scenario.change == SiteChange::Loss {
+            evidence.needs.extend(group_evidence::quorum(quorum));
+            for (id, address) in self
+                .member
+                .addresses()
+                .iter()
+                .filter(|(id, _)| quorum.left.contains(id))
+            {
+                evidence.decided.extend(book.contradiction(
+                    &format!("member {id}"),
+                    address,
+                    &scenario.site,
+                ));
+            }
+        }
+        Ok(evidence)
+    }
+}
+
+/// Makes each risk a failed dependency, and each dependency that stands in the way a risk.
+fn conclude(
+    forecast: &mut Forecast,
+    leader: MemberId,
+    mut decided: Vec<Dependency>,
+    tried: Vec<Dependency>,
+) {
+    if forecast.risks.iter().all(|it| it.kind != RiskKind::Quota) {
+        let message = "the store and the providers have room for the changes";
+        decided.push(Dependency::new(
+            DependencyKind::Quota,
+            &forecast.scenario.site,
+            Proof::Proven,
+            message,
+        ));
+    }
+    let is_loss = forecast.scenario.change == SiteChange::Loss;
+    let in_the_way = decided
+        .iter()
+        .chain(&tried)
+        .filter(|it| is_loss || it.state == Proof::Failed);
+    let risks = Vec::from_iter(in_the_way.filter_map(Dependency::risk));
+    decided.extend(forecast.risks.iter().map(Dependency::from));
+    for dependency in &mut decided {
+        (dependency.checked_by, dependency.checked_ms) = ([leader].into(), Some(forecast.at_ms));
+    }
+    forecast.risks.extend(risks);
+    forecast.risks.sort_by_key(|it| it.kind);
+    forecast.dependencies = decided.into_iter().chain(tried).collect();
+    forecast.dependencies.sort_by_key(|it| (it.state, it.kind));
+}
+
+/// The effort for a forecast that somebody has asked for.
+pub(crate) fn effort_of(asks_providers: bool) -> Effort {
+    if asks_providers {
+        Effort::Full
+    } else {
+        Effort::Afresh
     }
 }
 
@@ -212,11 +330,18 @@ pub(crate) fn objection(plan: &Plan, forecast: &Forecast) -> Option<String> {
         |risk: &&Risk| !plan.force && (plan.rolls_back.is_none() || risk.kind == RiskKind::Unfit);
     let mut risks = forecast.risks.iter().filter(stops);
     let first = risks.next()?;
-    let reason = match first.message.contains(&first.subject) {
-        true => first.message.clone(),
-        false => format!("{}: {}", first.subject, first.message),
-    };
-    Some(with_others(&reason, risks.count()))
+    Some(with_others(
+        &sentence(&first.subject, &first.message),
+        risks.count(),
+    ))
+}
+
+/// A message that names its subject.
+pub(crate) fn sentence(subject: &str, message: &str) -> String {
+    match message.contains(subject) {
+        true => message.to_owned(),
+        false => format!("{subject}: {message}"),
+    }
 }
 
 /// One reason that stands for several.

@@ -7,6 +7,8 @@
 //! * `leader`: carries plans out, opens and closes windows, evaluates readiness, and keeps traffic with its data.
 //! * `plans`: [`Plans`] makes plans and takes operators' actions. `progress` has the rules of both sides (pure).
 //! * `forecaster`, `quorum`: join the forecasts of both domains with that of the group.
+//! * `witness`: carries out the trials that prove a forecast, on each member. `group_evidence` has those of the group.
+//! * `stalls`: every voter times how long a plan keeps shards from taking writes.
 //! * `catalogue`: hooks, their credentials, and windows. `caller` sends the requests of hooks.
 //! * `store`: the documents.
 
@@ -15,14 +17,17 @@
 mod caller;
 mod catalogue;
 mod forecaster;
+mod group_evidence;
 mod leader;
 mod plans;
 mod progress;
 mod quorum;
 mod sites;
+mod stalls;
 mod store;
 #[cfg(test)]
 mod tests;
+mod witness;
 
 pub use caller::HookCaller;
 pub use catalogue::{Credentials, Hooks, SEALED, Windows};

@@ -6,15 +6,15 @@ use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{decode, encode, until_settled};
 use portolan_consensus::{Revision, Txn, current_author};
 use portolan_site_model::{
-    Direction, Order, Phase, Plan, PlanAction, PlanRequest, PlanState, PlanView, Report, Scenario,
-    SiteChange, SitesError, steps,
+    Direction, Effort, Order, Phase, Plan, PlanAction, PlanRequest, PlanState, PlanView, Report,
+    Scenario, SiteChange, SitesError, steps,
 };
 use portolan_types::now_ms;
 
 use crate::catalogue::all_hooks;
 use crate::forecaster::{Forecaster, objection};
 use crate::progress::{Progress, not_possible};
-use crate::store::{PLANS, SPACE, SiteStore, forecast_key, plan_key, put_forecast};
+use crate::store::{PLANS, SPACE, SiteStore, forecast_key, plan_key};
 
 const STEP_TIMEOUT_MS: u64 = 300_000;
 /// Plans that were never applied are counted apart, so that they push no report out.
@@ -88,7 +88,10 @@ impl Plans {
         self.forecaster
             .check_successor(&first.plan.scenario)
             .await?;
-        let forecast = &self.forecaster.one(&first.plan.scenario, true).await?;
+        let forecast = &self
+            .forecaster
+            .one(&first.plan.scenario, Effort::Full)
+            .await?;
         if let Some(objection) = objection(&first.plan, forecast).filter(|_| request.apply) {
             return Err(SitesError::Conflict(format!(
                 "{objection}; nothing was changed: remove the cause, or force the plan"
@@ -100,7 +103,9 @@ impl Plans {
                 true => draft.start(&author())?,
                 false => draft.progress.record(format!("proposed by {}", author())),
             }
-            let txn = put_forecast(Txn::new(), draft.progress.plan.id, forecast.clone());
+            let txn = self
+                .store
+                .put_forecast(draft.progress.plan.id, forecast.clone());
             self.save(txn, draft).await
         });
         self.show(id.await?).await

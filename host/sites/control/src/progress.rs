@@ -36,6 +36,7 @@ pub(crate) struct Findings {
     pub(crate) ttl: Option<Duration>,
     pub(crate) stalls: Vec<Stall>,
     pub(crate) differences: Vec<String>,
+    pub(crate) unproven: Vec<String>,
 }
 
 /// How a step has ended.
@@ -45,6 +46,8 @@ pub(crate) enum StepEnd {
     /// Its plan was paused or taken back.
     Interrupted,
     Failed(String),
+    /// It has failed, and its plan goes on because it is forced.
+    Passed(String),
 }
 
 /// A plan and the state, which change together.
@@ -203,6 +206,12 @@ impl Progress {
                 self.record(format!("{name} is done"));
                 self.pass(index, StepState::Done, findings.note.clone());
             }
+            StepEnd::Passed(reason) => {
+                let text = format!("{name} is passed over, because the plan is forced: {reason}");
+                self.record(text.clone());
+                self.plan.report.differences.push(text);
+                self.pass(index, StepState::Skipped, Some(reason.clone()));
+            }
             StepEnd::Interrupted => self.plan.steps[index].state = StepState::Pending,
             StepEnd::Failed(reason) => self.fail(index, reason),
         }
@@ -212,6 +221,11 @@ impl Progress {
         let report = &mut self.plan.report;
         let stalls = findings.stalls.iter().chain(&report.longest_stall);
         report.longest_stall = stalls.max_by_key(|it| it.duration_ms).cloned();
+        for text in &findings.unproven {
+            if report.unproven.len() < MAX_DIFFERENCES && !report.unproven.contains(text) {
+                report.unproven.push(text.clone());
+            }
+        }
         report
             .differences
             .extend(findings.differences.iter().take(MAX_DIFFERENCES).cloned());

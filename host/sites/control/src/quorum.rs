@@ -19,6 +19,16 @@ pub(crate) fn members_at(sites: &[TrafficSite], site: &str) -> BTreeSet<MemberId
         .collect()
 }
 
+/// The members that the leader has lately heard from, and itself.
+pub(crate) fn answering(view: &GroupView, election_ms: u64) -> BTreeSet<MemberId> {
+    let is_recent = |ms| ms <= SILENT_MS.max(election_ms);
+    let heard = view
+        .members
+        .iter()
+        .filter(|it| it.id == view.id || it.heard_ms.is_some_and(is_recent));
+    heard.map(|it| it.id).collect()
+}
+
 /// The group in its leader's `view`, without the `lost` members.
 pub(crate) fn without(
     view: &GroupView,
@@ -27,16 +37,8 @@ pub(crate) fn without(
     election_ms: u64,
 ) -> QuorumForecast {
     let voters = || view.members.iter().filter(|it| view.is_voter(it.id));
-    let answering = voters().filter(|it| {
-        it.id == view.id
-            || it
-                .heard_ms
-                .is_some_and(|ms| ms <= SILENT_MS.max(election_ms))
-    });
-    let left: BTreeSet<MemberId> = answering
-        .map(|it| it.id)
-        .filter(|id| !lost.contains(id))
-        .collect();
+    let mut left = answering(view, election_ms);
+    left.retain(|id| view.is_voter(*id) && !lost.contains(id));
     let is_placed = |id: &MemberId| sites.iter().any(|site| site.members.contains(id));
     QuorumForecast {
         is_kept: view

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::OptionFuture;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Member;
 use portolan_site_model::{
@@ -13,11 +14,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::caller::HookCaller;
 use crate::catalogue::{Credentials, Entry as _, Hooks, ScheduledWindow, Windows};
-use crate::forecaster::{Forecaster, TOPIC, find, loss_of};
+use crate::forecaster::{Forecaster, TOPIC, effort_of, find, loss_of};
 use crate::leader::{self, Gauges};
 use crate::plans::Plans;
 use crate::quorum::members_at;
+use crate::stalls::{self, OwnWatch};
 use crate::store::{READINESS, SiteStore, StoredReadiness};
+use crate::witness::{self, Memory, Witness};
 
 /// How long the failed run of a window is in the status, unless the window runs again or is changed.
 const FAILED_RUN_MS: u64 = 86_400_000;
@@ -30,6 +33,8 @@ pub struct Ports {
     pub data: Arc<dyn Data>,
     /// The servers of hooks.
     pub caller: HookCaller,
+    /// Where clients reach this member's Sentinel port, if it has one.
+    pub sentinel_port: Option<String>,
 }
 
 /// Whole sites, on this member.
@@ -44,7 +49,7 @@ pub struct Sites {
     pub windows: Windows,
     pub(crate) store: SiteStore,
     pub(crate) forecaster: Forecaster,
-    pub(crate) caller: HookCaller,
+    pub(crate) watched: OwnWatch,
     pub(crate) gauges: Gauges,
 }
 
@@ -56,8 +61,17 @@ impl Sites {
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
         let store = SiteStore::new(member.clone());
+        let witness = Witness {
+            store: store.clone(),
+            traffic: Arc::clone(&ports.traffic),
+            data: Arc::clone(&ports.data),
+            caller: ports.caller,
+            sentinel_port: ports.sentinel_port,
+            remembered: Memory::default(),
+        };
         let forecaster = Forecaster {
             member,
+            witness: Arc::new(witness),
             traffic: ports.traffic,
             data: ports.data,
         };
@@ -77,28 +91,41 @@ impl Sites {
             },
             store,
             forecaster,
-            caller: ports.caller,
+            watched: OwnWatch::default(),
             gauges: Gauges::new(registry)?,
         }))
     }
 
     /// Answers other members, and does the leader's work whenever this member leads, until `shutdown`.
     pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
-        let (member, sites) = (&self.store.member, Arc::downgrade(&self));
-        member.on_ask(TOPIC, move |question| {
-            let sites = sites.upgrade();
-            async move {
-                match sites {
-                    Some(sites) => sites.forecaster.answer(&question).await,
-                    None => Vec::new(),
-                }
-            }
+        self.answer(TOPIC, |sites, question| async move {
+            sites.forecaster.answer(&question).await
         });
-        member
-            .while_leading("sites", shutdown, |term, worker| {
-                leader::lead(&self, term, worker)
-            })
-            .await;
+        self.answer(witness::TOPIC, |sites, question| async move {
+            sites.forecaster.witness.answer(&question).await
+        });
+        self.answer(witness::PING, |_, _| async { Vec::new() });
+        self.answer(stalls::TOPIC, |sites, _| async move {
+            serde_json::to_vec(&*sites.watched.borrow()).unwrap_or_default()
+        });
+        let lead = |term, worker| leader::lead(&self, term, worker);
+        tokio::join!(
+            shutdown.run_until_cancelled(Box::pin(stalls::watch(&self))),
+            self.store
+                .member
+                .while_leading("sites", shutdown.clone(), lead),
+        );
+    }
+
+    fn answer<F>(self: &Arc<Self>, topic: &'static str, answer: fn(Arc<Self>, Vec<u8>) -> F)
+    where
+        F: Future<Output = Vec<u8>> + Send + 'static,
+    {
+        let sites = Arc::downgrade(self);
+        self.store.member.on_ask(topic, move |question| {
+            let answer = OptionFuture::from(sites.upgrade().map(|it| answer(it, question)));
+            async move { answer.await.unwrap_or_default() }
+        });
     }
 
     /// All sites, by name.
@@ -138,7 +165,7 @@ impl Sites {
         find(&self.list().await?, site).cloned()
     }
 
-    /// What would happen if a site died now, or each in turn. With `asks_providers`, their credentials are tried.
+    /// What would happen if a site died now, or each in turn. With `asks_providers`, those are tried anew.
     pub async fn check(
         &self,
         site: Option<&str>,
@@ -152,7 +179,7 @@ impl Sites {
         for site in sites {
             forecasts.push(
                 self.forecaster
-                    .one(&loss_of(&site.name), asks_providers)
+                    .one(&loss_of(&site.name), effort_of(asks_providers))
                     .await?,
             );
         }

@@ -38,18 +38,6 @@ pub(crate) fn forecast_key(id: u64) -> String {
     format!("sites/forecasts/{id:010}")
 }
 
-/// Adds a plan's forecast to a transaction.
-pub(crate) fn put_forecast(txn: Txn, id: u64, mut forecast: Forecast) -> Txn {
-    forecast.risks.truncate(MAX_LINES_OR_RISKS);
-    forecast.lines.truncate(MAX_LINES_OR_RISKS);
-    forecast.masters.truncate(MAX_MASTERS);
-    let each = MAX_SERVICES / forecast.lines.len().max(1);
-    for line in &mut forecast.lines {
-        line.services.truncate(each);
-    }
-    txn.put(SPACE, forecast_key(id), encode(&forecast))
-}
-
 /// Reads and changes documents. Clones share the member.
 #[derive(Clone)]
 pub(crate) struct SiteStore {
@@ -76,6 +64,27 @@ impl SiteStore {
                 "moving sites needs all members to be upgraded".into(),
             )),
         }
+    }
+
+    /// Whether evidence may be stored.
+    pub(crate) fn keeps_evidence(&self) -> bool {
+        self.member.has_feature(Feature::Evidence)
+    }
+
+    /// A transaction that stores a plan's forecast.
+    pub(crate) fn put_forecast(&self, id: u64, mut forecast: Forecast) -> Txn {
+        if !self.keeps_evidence() {
+            (forecast.dependencies, forecast.unknowable) = Default::default();
+        }
+        forecast.dependencies.truncate(MAX_LINES_OR_RISKS);
+        forecast.risks.truncate(MAX_LINES_OR_RISKS);
+        forecast.lines.truncate(MAX_LINES_OR_RISKS);
+        forecast.masters.truncate(MAX_MASTERS);
+        let each = MAX_SERVICES / forecast.lines.len().max(1);
+        for line in &mut forecast.lines {
+            line.services.truncate(each);
+        }
+        Txn::new().put(SPACE, forecast_key(id), encode(&forecast))
     }
 
     /// All changes from now on.

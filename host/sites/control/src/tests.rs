@@ -57,6 +57,7 @@ impl Stage {
             traffic: twin.clone(),
             data: twin.clone(),
             caller: HookCaller::new(None, None).unwrap(),
+            sentinel_port: None,
         };
         let sites = Sites::new(start_ready(data.path()).await, ports, &Default::default()).unwrap();
         eventually(async || sites.store.is_upgraded().then_some(())).await;

@@ -1,4 +1,4 @@
-//! The stored clusters that have anything to do with sites.
+//! The stored clusters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,13 +26,13 @@ impl SitedClusters {
         self.readable.remove(&cluster_ref);
         self.unreadable.remove(&cluster_ref);
         match stored {
-            Some(Ok(cluster)) if cluster.has_sites() || !cluster.preferred_sites.is_empty() => {
+            Some(Ok(cluster)) => {
                 self.readable.insert(cluster_ref, Arc::new(cluster));
             }
             Some(Err(error)) => {
                 self.unreadable.insert(cluster_ref, error);
             }
-            _ => {}
+            None => {}
         }
     }
 }
@@ -80,7 +80,7 @@ impl ClusterCache {
 /// The sites with the most of these masters.
 pub(crate) fn main_sites<'a>(masters: impl Iterator<Item = &'a Node>) -> BTreeSet<String> {
     let mut counts: Vec<(&str, usize)> = vec![];
-    for site in masters.filter_map(|it| it.placement.site.as_deref()) {
+    for site in masters.filter_map(Node::site) {
         match counts
             .iter_mut()
             .find(|(known, _)| is_same_site(known, site))

@@ -4,15 +4,18 @@ use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use portolan_shards::{
-    Cluster, ClusterAtSites, ClusterRef, DownVotes, ObstacleKind, ShardOutlook, Shards, SiteLoss,
+    Cluster, ClusterAtSites, ClusterRef, DownVotes, NODES_AT_ONCE, ObstacleKind, ShardOutlook,
+    Shards, SiteLoss,
 };
 use portolan_site_model::{
-    DataForecast, MasterMove, QuorumForecast, Risk, RiskKind, Scenario, SiteChange,
+    AddressBook, DataForecast, Dependency, DependencyKind, Effort, MasterMove, Proof,
+    QuorumForecast, Risk, RiskKind, Scenario, SiteChange,
 };
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
 use crate::clusters::{SitedClusters, main_sites, shard_name};
+use crate::evidence;
 use crate::moves::relocation;
 
 /// How many clusters are probed at a time, of those that the rounds have not probed.
@@ -25,7 +28,16 @@ pub(crate) async fn forecast(
     clusters: &SitedClusters,
     scenario: &Scenario,
     quorum: &QuorumForecast,
+    book: &AddressBook,
+    effort: Effort,
 ) -> DataForecast {
+    let site = &scenario.site;
+    let concerned = clusters
+        .readable
+        .values()
+        .filter(|it| it.nodes().any(|(_, it)| it.is_at(site)));
+    let afresh = effort > Effort::Routine
+        && concerned.map(|it| it.nodes().count()).sum::<usize>() <= NODES_AT_ONCE;
     let deadline = Instant::now() + PATIENCE;
     let asked = clusters
         .readable
@@ -36,6 +48,7 @@ pub(crate) async fn forecast(
                 cluster,
                 scenario,
                 quorum,
+                afresh,
             ));
             // One that needs no probe is done at its first poll, even after the deadline.
             (
@@ -49,18 +62,24 @@ pub(crate) async fn forecast(
     let mut forecast = DataForecast::default();
     while let Some((cluster_ref, cluster, outlooks)) = answers.next().await {
         if outlooks.is_err() {
-            forecast.risks.push(Risk::new(
-                RiskKind::Unknown,
+            forecast.evidence.decided.push(Dependency::new(
+                DependencyKind::Failover,
                 cluster_ref.to_string(),
+                Proof::Unproven,
                 "its nodes have not been probed yet: try again",
             ));
         }
-        add(
-            &mut forecast,
-            cluster_ref,
-            cluster,
-            &outlooks.unwrap_or_default(),
+        let outlooks = outlooks.unwrap_or_default();
+        add(&mut forecast, cluster_ref, cluster, &outlooks);
+        evidence::add(
+            &mut forecast.evidence,
+            (cluster_ref, cluster),
+            scenario,
+            &outlooks,
         );
+    }
+    if matches!(scenario.change, SiteChange::Loss | SiteChange::Evacuation) {
+        add_what_stays(&mut forecast, clusters, book, site);
     }
     for (cluster_ref, error) in &clusters.unreadable {
         forecast.risks.push(Risk::new(
@@ -77,6 +96,7 @@ async fn outlooks(
     cluster: &Cluster,
     scenario: &Scenario,
     quorum: &QuorumForecast,
+    afresh: bool,
 ) -> Vec<ShardOutlook> {
     let site = &scenario.site;
     if scenario.change == SiteChange::Loss && cluster.nodes().any(|(_, it)| it.is_at(site)) {
@@ -88,11 +108,45 @@ async fn outlooks(
             },
             election: Duration::from_millis(quorum.election_ms),
         };
-        return at_sites.forecast_loss(cluster, loss).await;
+        return at_sites.forecast_loss(cluster, loss, afresh).await;
     }
     match relocation(scenario).filter(|it| it.concerns(cluster)) {
         Some(relocation) => at_sites.forecast(cluster, relocation).await,
         None => vec![],
+    }
+}
+
+/// Adds what depends on the nodes that are taken to be elsewhere.
+fn add_what_stays(
+    forecast: &mut DataForecast,
+    clusters: &SitedClusters,
+    book: &AddressBook,
+    site: &str,
+) {
+    let (evidence, mut unplaced) = (&mut forecast.evidence, 0);
+    for (cluster_ref, cluster) in &clusters.readable {
+        let elsewhere = || cluster.nodes().map(|it| it.1).filter(|it| !it.is_at(site));
+        for node in elsewhere() {
+            evidence.decided.extend(book.contradiction(
+                node.addr.as_str(),
+                node.addr.as_str(),
+                site,
+            ));
+            unplaced += usize::from(node.site().is_none());
+        }
+        if !cluster.mode.is_sharded() && elsewhere().next().is_some() {
+            forecast.replica_sets.push(cluster_ref.to_string());
+        }
+    }
+    if unplaced > 0 {
+        evidence.unknowable.push(format!(
+            "where the nodes without a site are; {unplaced} of them are taken to be elsewhere"
+        ));
+    }
+    if !forecast.masters.is_empty() {
+        evidence.unknowable.push(
+            "whether the clients of databases know an address elsewhere, and reconnect".to_owned(),
+        );
     }
 }
 
@@ -125,7 +179,7 @@ fn add(
                 shard: outlook.index,
                 from: master.addr.to_string(),
                 to: successor.node.addr.to_string(),
-                to_site: successor.node.placement.site.clone(),
+                to_site: successor.node.site().map(str::to_owned),
                 lag: successor.lag,
                 lag_unit: cluster.engine.unit_of_lag().to_owned(),
                 detection_ms: successor.detection_ms,

@@ -4,12 +4,15 @@
 //!
 //! * `clusters`: the stored clusters, and where their masters are.
 //! * `forecast`, `moves`: what would happen, and carrying it out.
+//! * `evidence`: what that depends on. `stalls`: how long it keeps shards from taking writes.
 
 #![forbid(unsafe_code)]
 
 mod clusters;
+mod evidence;
 mod forecast;
 mod moves;
 mod site_data;
+mod stalls;
 
 pub use site_data::SiteData;

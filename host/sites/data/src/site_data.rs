@@ -1,22 +1,24 @@
 //! The port, for the clusters of a member.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use portolan_consensus::Member;
 use portolan_shards::{
-    ClusterAtSites, ClusterRef, HandoverReport, Outage, Relocation, Shard, Shards,
+    ClusterAtSites, ClusterRef, HandoverReport, Node, Outage, Relocation, Shard, Shards,
+    ShardsError, is_mishap,
 };
 use portolan_site_model::{
-    ClusterName, Data, DataForecast, DataSites, Followers, Handovers, MasterMove, QuorumForecast,
-    Scenario, SiteNode, SitesError, is_same_site,
+    AddressBook, ClusterName, Data, DataForecast, DataSites, Effort, Finding, Followers, Handovers,
+    MasterMove, QuorumForecast, Scenario, SiteNode, SitesError, Stall, Trial, is_same_site,
 };
 use tokio_util::sync::CancellationToken;
 
 use crate::clusters::{ClusterCache, main_sites, shard_name};
 use crate::forecast::forecast;
 use crate::moves::{self, handovers, relocation, unless_deleted};
+use crate::{evidence, stalls};
 
 /// All clusters, as sites see them.
 pub struct SiteData {
@@ -40,14 +42,14 @@ impl Data for SiteData {
         let mut sites: BTreeMap<String, Vec<SiteNode>> = BTreeMap::new();
         for (cluster_ref, cluster) in &self.clusters.current().await?.readable {
             for (shard, node) in cluster.nodes() {
-                let Some(site) = &node.placement.site else {
+                let Some(site) = node.site() else {
                     continue;
                 };
                 let site = sites
                     .keys()
                     .find(|it| is_same_site(it, site))
-                    .unwrap_or(site)
-                    .clone();
+                    .map_or(site, String::as_str)
+                    .to_owned();
                 sites.entry(site).or_default().push(SiteNode {
                     cluster: cluster_ref.to_string(),
                     shard,
@@ -63,13 +65,39 @@ impl Data for SiteData {
         Ok(sites)
     }
 
+    async fn locate(&self, book: &AddressBook) -> Result<(), SitesError> {
+        let site_of = |node: &Node| {
+            book.site_of(node.addr.as_str())
+                .filter(|_| node.placement.site.is_none())
+                .map(str::to_owned)
+        };
+        for (cluster_ref, cluster) in &self.clusters.current().await?.readable {
+            if cluster.nodes().any(|(_, it)| it.found_at != site_of(it)) {
+                let stored = ClusterAtSites::new(&self.shards, cluster_ref).locate(site_of);
+                unless_deleted(cluster_ref, stored.await)?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding> {
+        let clusters = self.clusters.current().await.unwrap_or_default();
+        evidence::try_out(&self.shards, &clusters, trials, effort).await
+    }
+
+    async fn watch_writes(&self, scenario: &Scenario, note: &(dyn Fn(Stall) + Send + Sync)) {
+        stalls::watch(&self.shards, &self.clusters, &scenario.site, note).await;
+    }
+
     async fn forecast(
         &self,
         scenario: &Scenario,
         quorum: &QuorumForecast,
+        book: &AddressBook,
+        effort: Effort,
     ) -> Result<DataForecast, SitesError> {
         let clusters = self.clusters.current().await?;
-        Ok(forecast(&self.shards, &clusters, scenario, quorum).await)
+        Ok(forecast(&self.shards, &clusters, scenario, quorum, book, effort).await)
     }
 
     async fn move_masters(
@@ -101,7 +129,11 @@ impl Data for SiteData {
         moves::verify(&self.shards, &clusters, relocation, force).await
     }
 
-    async fn differences(&self, expected: &[MasterMove]) -> Result<Vec<String>, SitesError> {
+    async fn differences(
+        &self,
+        expected: &[MasterMove],
+        since_ms: u64,
+    ) -> Result<Vec<String>, SitesError> {
         let clusters = self.clusters.current().await?;
         let master = |expected: &MasterMove| {
             let cluster = clusters.readable.get(&expected.cluster.parse().ok()?)?;
@@ -122,7 +154,19 @@ impl Data for SiteData {
                 None => Some(format!("{shard} was removed")),
             }
         });
-        Ok(differences.collect())
+        let mut differences = Vec::from_iter(differences);
+        for name in BTreeSet::from_iter(expected.iter().map(|it| &it.cluster)) {
+            let (namespace, cluster) = name.split_once('/').unwrap_or_default();
+            let events = match self.shards.events(namespace, cluster).await {
+                Err(ShardsError::NotFound(_)) => continue,
+                events => events.map_err(|error| SitesError::Unavailable(error.to_string()))?,
+            };
+            let mishaps = events
+                .iter()
+                .filter(|it| it.at_ms >= since_ms && is_mishap(it));
+            differences.extend(mishaps.map(|it| format!("{name}: {}", it.text)));
+        }
+        Ok(differences)
     }
 
     async fn follow(

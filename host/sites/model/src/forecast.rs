@@ -6,6 +6,8 @@ use portolan_types::{Document, MemberId};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::evidence::{Dependency, Proof};
+use crate::plan::Direction;
 use crate::ports::ClusterName;
 
 /// What happens to a site.
@@ -22,6 +24,16 @@ pub enum SiteChange {
     Drain,
     /// It gets back what it has given away.
     Return,
+}
+
+impl SiteChange {
+    /// Whether the site leaves or comes back.
+    pub fn direction(self) -> Direction {
+        match self {
+            Self::Return => Direction::Return,
+            _ => Direction::Evacuate,
+        }
+    }
 }
 
 /// What a forecast assumes.
@@ -45,7 +57,8 @@ pub struct Forecast {
     pub scenario: Scenario,
     /// When it was made. Milliseconds since 1970.
     pub at_ms: u64,
-    /// What would not recover, or not move. The scenario is safe if there is nothing.
+    /// What would not recover, or not move. The scenario is safe if there is nothing. For a loss, each unproven dependency
+    /// is here as `unknown`; a plan goes on in spite of those.
     pub risks: Vec<Risk>,
     /// The lines that move.
     pub lines: Vec<LineMove>,
@@ -53,9 +66,24 @@ pub struct Forecast {
     pub masters: Vec<MasterMove>,
     /// The group without the site's members; for a return, with them.
     pub quorum: QuorumForecast,
+    /// All that it depends on: what has failed, what is unproven, and what is proven, in this order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dependencies: Vec<Dependency>,
+    /// What it also depends on, and Portolan cannot know.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknowable: Vec<String>,
 }
 
 impl Document for Forecast {}
+
+impl Forecast {
+    /// The dependencies without evidence.
+    pub fn unproven(&self) -> impl Iterator<Item = &Dependency> {
+        self.dependencies
+            .iter()
+            .filter(|it| it.state == Proof::Unproven)
+    }
+}
 
 /// A line that moves in the same way for some services of a zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -178,8 +206,8 @@ pub enum RiskKind {
     NoWrites,
     /// A service that follows a cluster would be served away from its masters.
     AwayFromData,
-    /// The site that should take over, or return, is not fit to.
+    /// The site or the replica that should take over is not fit to, a hook cannot be called, or an objective is missed.
     Unfit,
-    /// Something is not known yet, or cannot be read.
+    /// Something is unproven, or cannot be read.
     Unknown,
 }

@@ -125,7 +125,8 @@ impl Hook {
         }
     }
 
-    pub(crate) fn runs_for(&self, site: &str, direction: Direction) -> bool {
+    /// Whether the plans of a site in this direction have it.
+    pub fn runs_for(&self, site: &str, direction: Direction) -> bool {
         self.site
             .as_deref()
             .is_none_or(|own| is_same_site(own, site))

@@ -1,6 +1,7 @@
 //! What is said and stored about whole sites. Nothing here does I/O.
 //!
 //! * `forecast`: what happens if a site dies, is evacuated, or returns.
+//! * `evidence`: what that depends on, and how it is proven. `addresses`: what stands at a site.
 //! * `plan`, `step`: an evacuation or a return, and how far it has come.
 //! * `hook`, `credential`, `window`: the operator's own steps, and schedules.
 //! * `ports`: what `portolan-sites` needs from DNS steering ([`Traffic`]) and from the clusters ([`Data`]).
@@ -9,8 +10,10 @@
 
 #![forbid(unsafe_code)]
 
+mod addresses;
 mod credential;
 mod error;
+mod evidence;
 mod forecast;
 mod hook;
 mod names;
@@ -21,8 +24,10 @@ mod view;
 mod window;
 mod words;
 
+pub use addresses::AddressBook;
 pub use credential::{Credential, CredentialView};
 pub use error::SitesError;
+pub use evidence::{Dependency, DependencyKind, Effort, Evidence, Finding, Need, Proof, Trial};
 pub use forecast::{
     Forecast, LineMove, MasterMove, QuorumForecast, Risk, RiskKind, Scenario, SiteChange,
 };

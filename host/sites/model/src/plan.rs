@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::error::SitesError;
-use crate::forecast::{Scenario, SiteChange};
+use crate::forecast::Scenario;
 use crate::names::{check_name, check_range, is_same_site};
 use crate::ports::ClusterName;
 use crate::step::{Step, StepState};
@@ -63,7 +63,8 @@ pub struct PlanRequest {
     pub order: Option<Order>,
     /// Moves only the lines: masters and leadership stay. Not for a return.
     pub traffic_only: bool,
-    /// Goes on in spite of risks, and leaves what cannot move where it is. It never gives up a write.
+    /// Goes on in spite of risks, leaves what cannot move where it is, and passes hooks that cannot be called. It never gives
+    /// up a write.
     pub force: bool,
     /// How long each of Portolan's own steps may take: a second to a day. If left out, five minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -195,10 +196,7 @@ impl Document for Plan {}
 impl Plan {
     /// Whether the site leaves or comes back.
     pub fn direction(&self) -> Direction {
-        match self.scenario.change {
-            SiteChange::Return => Direction::Return,
-            _ => Direction::Evacuate,
-        }
+        self.scenario.change.direction()
     }
 
     /// The first step that is neither done nor skipped, with its index.
@@ -228,6 +226,9 @@ pub struct Report {
     pub longest_stall: Option<Stall>,
     /// What has turned out otherwise than the forecast said.
     pub differences: Vec<String>,
+    /// What the plan has relied on without evidence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unproven: Vec<String>,
 }
 
 /// Something that has happened to a plan.
@@ -247,6 +248,7 @@ pub struct Stall {
     pub cluster: ClusterName,
     /// Its index.
     pub shard: usize,
-    /// From the order to stop the old master until the new one had taken over, as the leader has timed it.
+    /// From the order to stop the old master until the new one had taken over, or for as long as probes found no master
+    /// that takes writes.
     pub duration_ms: u64,
 }

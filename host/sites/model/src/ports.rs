@@ -12,7 +12,9 @@ use async_trait::async_trait;
 use portolan_types::MemberId;
 use tokio_util::sync::CancellationToken;
 
+use crate::addresses::AddressBook;
 use crate::error::SitesError;
+use crate::evidence::{Effort, Evidence, Finding, Need, Trial};
 use crate::forecast::{LineMove, MasterMove, QuorumForecast, Risk, Scenario};
 use crate::plan::Stall;
 use crate::view::{ServedLine, SiteNode};
@@ -57,10 +59,14 @@ pub enum Services {
 /// The part of a forecast that is about DNS.
 #[derive(Debug, Clone, Default)]
 pub struct TrafficForecast {
+    /// The clusters whose nodes services point to.
+    pub published: BTreeSet<ClusterName>,
     /// The lines that move.
     pub lines: Vec<LineMove>,
     /// What would not.
     pub risks: Vec<Risk>,
+    /// What the moves depend on.
+    pub evidence: Evidence,
 }
 
 /// The part of a forecast that is about clusters.
@@ -70,8 +76,12 @@ pub struct DataForecast {
     pub masters: Vec<MasterMove>,
     /// What would not.
     pub risks: Vec<Risk>,
+    /// What the moves depend on.
+    pub evidence: Evidence,
     /// Where the masters of all clusters are afterwards.
     pub sites: DataSites,
+    /// The replica sets that have a node elsewhere.
+    pub replica_sets: Vec<ClusterName>,
 }
 
 /// The outcome of one attempt to move masters.
@@ -89,15 +99,26 @@ pub trait Traffic: Send + Sync {
     /// All sites, on any member, with all that it had applied before the call.
     async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError>;
 
-    /// What steering would decide after the clusters have done what `data` says. With `asks_providers`, credentials
-    /// are tried now; otherwise the outcome of the last calls counts, and nothing leaves the process.
+    /// What steering would decide after the clusters have done what `data` says. No provider is called.
     async fn forecast(
         &self,
         scenario: &Scenario,
         quorum: &QuorumForecast,
         data: &DataForecast,
-        asks_providers: bool,
+        effort: Effort,
     ) -> Result<TrafficForecast, SitesError>;
+
+    /// The addresses of all sites.
+    async fn addresses(&self) -> Result<AddressBook, SitesError>;
+
+    /// Carries out trials of checks, or one of a provider, on any member. It returns a finding for each.
+    async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding>;
+
+    /// What would prove that the sites to which these lines move serve.
+    async fn spares(&self, moves: &[LineMove]) -> Result<Vec<Need>, SitesError>;
+
+    /// How long resolvers may still hold an answer from before any change that leads to a site.
+    async fn lingering(&self, site: &str) -> Result<Duration, SitesError>;
 
     /// Takes the site out of service, or back into it, and returns once the new owners of the lines are stored.
     async fn move_lines(&self, scenario: &Scenario) -> Result<(), SitesError>;
@@ -127,12 +148,23 @@ pub trait Data: Send + Sync {
     /// The nodes that have a site, by site, on any member.
     async fn nodes(&self) -> Result<BTreeMap<String, Vec<SiteNode>>, SitesError>;
 
-    /// What the controller would decide, by its last probes.
+    /// Stores the sites that have the addresses of nodes without one. It costs next to nothing while nothing changes.
+    async fn locate(&self, book: &AddressBook) -> Result<(), SitesError>;
+
+    /// What the controller would decide. Beyond the routine, a few nodes are probed anew.
     async fn forecast(
         &self,
         scenario: &Scenario,
         quorum: &QuorumForecast,
+        book: &AddressBook,
+        effort: Effort,
     ) -> Result<DataForecast, SitesError>;
+
+    /// Carries out trials of nodes, on any member. It returns a finding for each.
+    async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding>;
+
+    /// Probes the shards with a node at the site, on any member, and reports each stall again as it grows.
+    async fn watch_writes(&self, scenario: &Scenario, note: &(dyn Fn(Stall) + Send + Sync));
 
     /// Hands the site's masters over without a loss and takes its nodes out of service, or undoes both. It begins no
     /// further handover after `stop`. With `force`, a master that no replica elsewhere can replace may stay.
@@ -147,8 +179,13 @@ pub trait Data: Send + Sync {
     /// takes a write. It changes no data.
     async fn verify(&self, scenario: &Scenario, force: bool) -> Result<(), SitesError>;
 
-    /// One sentence for each of these moves whose shard has another master now than it says.
-    async fn differences(&self, expected: &[MasterMove]) -> Result<Vec<String>, SitesError>;
+    /// One sentence for each of these moves whose shard has another master now than it says, and for each failover or
+    /// loss in their clusters since `since_ms`.
+    async fn differences(
+        &self,
+        expected: &[MasterMove],
+        since_ms: u64,
+    ) -> Result<Vec<String>, SitesError>;
 
     /// Has the failovers of these clusters prefer the sites of their followers, and those of other clusters no longer.
     /// Returns where their masters are. It asks no node, and costs next to nothing while nothing changes.

@@ -44,7 +44,7 @@ pub enum StepKind {
     MoveMasters,
     /// Has a voter elsewhere lead the group.
     MoveLeadership,
-    /// Asks for the names, and tries a write at each shard.
+    /// Asks for the names, runs the checks at their new sites, and tries a write at each shard.
     Verify,
     /// Sends the request of a hook.
     Call,
@@ -67,7 +67,7 @@ pub enum StepState {
     Done,
     /// It has failed.
     Failed,
-    /// An operator has skipped it.
+    /// An operator has skipped it, or a forced plan has.
     Skipped,
 }
 

@@ -70,7 +70,7 @@ pub struct SiteNode {
 pub struct Readiness {
     /// The site.
     pub site: String,
-    /// The number of things that would not recover.
+    /// The number of things that would not recover, or are not proven to.
     pub count: usize,
     /// The first ten of them.
     pub risks: Vec<Risk>,

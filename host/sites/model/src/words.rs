@@ -15,5 +15,5 @@ macro_rules! display_as_serialized {
 }
 
 display_as_serialized! {
-    Direction Moment Order Phase PlanAction PlanState RiskKind SiteChange StepKind StepState WindowAction
+    DependencyKind Proof Direction Moment Order Phase PlanAction PlanState RiskKind SiteChange StepKind StepState WindowAction
 }

@@ -1,12 +1,14 @@
 //! The forecast for DNS: which `lines` move, by the group or by `survivors`, and whether the `providers` would make
-//! the changes. `outcome` collects what is found.
+//! the changes. `outcome` collects what is found. Fixed `records` stay, and services have `objectives`.
 
 pub(crate) mod lines;
+mod objectives;
 pub(crate) mod outcome;
 mod providers;
+mod records;
 mod survivors;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -14,7 +16,8 @@ use parking_lot::Mutex;
 use portolan_dns::{Family, LineCode};
 use portolan_lines::{ClusterTarget, Service, Target};
 use portolan_site_model::{
-    DataForecast, QuorumForecast, Risk, RiskKind, Scenario, SiteChange, TrafficForecast,
+    DataForecast, Dependency, DependencyKind, Effort, Evidence, Proof, QuorumForecast, Risk,
+    RiskKind, Scenario, SiteChange, TrafficForecast,
 };
 use portolan_steering::{PlacedNode, Steering, SteeringError};
 use portolan_types::now_ms;
@@ -22,7 +25,8 @@ use portolan_types::now_ms;
 use self::lines::Assumptions;
 use self::outcome::{MoveKind, Obstacle, Outcome};
 pub(crate) use self::providers::Providers;
-use crate::nodes;
+use crate::sites::PlaceValues;
+use crate::{nodes, spares};
 
 /// How long the routine forecast of a site is used again while nothing but the time changes.
 const REUSED_MS: u64 = 60_000;
@@ -46,7 +50,7 @@ impl TrafficForecaster {
         scenario: &Scenario,
         quorum: &QuorumForecast,
         data: &DataForecast,
-        asks_providers: bool,
+        effort: Effort,
     ) -> Result<TrafficForecast, SteeringError> {
         let steering = &*self.steering;
         let snapshot = steering.store.current_snapshot().await?;
@@ -57,8 +61,8 @@ impl TrafficForecaster {
                 error.to_string(),
             )];
             return Ok(TrafficForecast {
-                lines: Vec::new(),
                 risks,
+                ..TrafficForecast::default()
             });
         }
         let providers = Providers::load(steering, &snapshot).await?;
@@ -78,11 +82,13 @@ impl TrafficForecaster {
             without_lines: providers.zones_without_lines(),
             now_ms: now_ms(),
         };
-        let mut outcome = self.of_lines(assumed, !asks_providers).await?;
+        let mut outcome = self.of_lines(assumed, effort < Effort::Full).await?;
+        let mut published = BTreeSet::new();
         for service in Vec::from_iter(snapshot.services.values().map(|it| &it.document)) {
             if let Target::Cluster(target) = &service.target
                 && scenario.change != SiteChange::Drain
             {
+                published.extend(service.cluster());
                 let nodes = steering.planner.clusters.placement(target).await;
                 NodeService {
                     service,
@@ -92,11 +98,57 @@ impl TrafficForecaster {
                 .forecast(scenario, quorum, data, &mut outcome);
             }
         }
-        let lines = providers.line_moves(&outcome).await?;
-        let mut risks = providers.risks(&outcome, asks_providers).await?;
-        risks.extend(providers.lost_servers(&quorum.lost));
+        let (site, change) = (scenario.site.as_str(), scenario.change);
+        let values = PlaceValues::of(&snapshot, site);
+        let lines = providers
+            .line_moves(&outcome, (change != SiteChange::Return).then_some(&values))
+            .await?;
+        let mut evidence = Evidence {
+            needs: spares::needs(&snapshot, &lines),
+            ..Evidence::default()
+        };
+        let mut risks = providers.risks(&outcome, scenario, &mut evidence).await?;
         risks.append(&mut outcome.risks);
-        Ok(TrafficForecast { lines, risks })
+        if change == SiteChange::Loss {
+            evidence
+                .decided
+                .extend(providers.name_servers(&quorum.lost, effort).await?);
+            evidence
+                .decided
+                .extend(objectives::dependencies(&snapshot, &lines, &data.masters));
+            let detection_ms = lines.iter().map(|it| it.detection_ms).max();
+            if let Some(ms) =
+                detection_ms.filter(|_| risks.iter().all(|it| it.kind != RiskKind::Undetected))
+            {
+                let message = format!("its loss would be noticed within {} s", ms.div_ceil(1_000));
+                evidence.decided.push(Dependency::new(
+                    DependencyKind::Detection,
+                    site,
+                    Proof::Proven,
+                    message,
+                ));
+            }
+        }
+        if let Some(site) = snapshot
+            .site(site)
+            .filter(|_| matches!(change, SiteChange::Loss | SiteChange::Evacuation))
+        {
+            evidence
+                .decided
+                .extend(records::dependencies(steering, site, &values).await?);
+        }
+        if !lines.is_empty() {
+            evidence.unknowable.extend([
+                "whether the application works beyond what its checks ask".to_owned(),
+                "whether resolvers and clients honour the TTL, and which records exist outside of Portolan".to_owned(),
+            ]);
+        }
+        Ok(TrafficForecast {
+            published,
+            lines,
+            risks,
+            evidence,
+        })
     }
 
     async fn of_lines(

@@ -1,14 +1,88 @@
-//! The sites, with the lines that they serve.
+//! The sites, with the lines that they serve and what stands at their addresses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_dns::{LineCode, SiteCode};
-use portolan_lines::Intent;
-use portolan_site_model::{ServedLine, TrafficSite};
+use portolan_dns::{LineCode, SiteCode, ZoneName};
+use portolan_lines::{Intent, Site};
+use portolan_site_model::{AddressBook, ServedLine, TrafficSite, is_same_site};
+use portolan_steering::{SteeringError, SteeringStore};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
-use portolan_types::now_ms;
+use portolan_types::{MemberId, now_ms};
 
-pub(crate) fn all(snapshot: &SteeringSnapshot) -> Vec<TrafficSite> {
+/// The addresses of a site with a host name are those of a CDN or a balancer, where nothing else stands.
+pub(crate) fn address_book(snapshot: &SteeringSnapshot) -> AddressBook {
+    let sites = snapshot.sites.values().map(|it| &it.document);
+    let all = snapshot.addresses_at(sites.filter(|it| it.host.is_none()));
+    all.into_iter()
+        .flat_map(|((code, _), all)| all.into_iter().map(move |it| (it, code.to_string())))
+        .collect()
+}
+
+/// The values with which records lead to one site, and to the others.
+pub(crate) struct PlaceValues {
+    here: BTreeSet<String>,
+    elsewhere: BTreeSet<String>,
+}
+
+impl PlaceValues {
+    pub(crate) fn of(snapshot: &SteeringSnapshot, code: &str) -> Self {
+        let [mut here, mut elsewhere] = [(); 2].map(|()| BTreeSet::new());
+        for site in snapshot.sites.values().map(|it| &it.document) {
+            let values = if is_same_site(site.code.as_str(), code) {
+                &mut here
+            } else {
+                &mut elsewhere
+            };
+            values.extend(
+                snapshot
+                    .addresses_at([site])
+                    .into_values()
+                    .flatten()
+                    .map(|it| it.to_string()),
+            );
+            values.extend(site.host.as_ref().map(|it| it.name.to_string()));
+        }
+        Self { here, elsewhere }
+    }
+
+    pub(crate) fn is_here(&self, value: &str) -> bool {
+        self.here.contains(value.trim_end_matches('.'))
+    }
+
+    pub(crate) fn may_be_in(&self, text: &str) -> bool {
+        self.here.iter().any(|it| text.contains(it))
+    }
+
+    /// How long resolvers may still hold a former answer of a zone that leads to the site. That of a service counts unless it
+    /// leads to another site: it may be that of a node, or an address that the site has had.
+    pub(crate) async fn lingering_ms(
+        &self,
+        store: &SteeringStore,
+        zone: &ZoneName,
+    ) -> Result<u64, SteeringError> {
+        let former = store.histories().former_answers(zone).await?;
+        let until_ms = former.until_ms(|value, is_of_service| {
+            self.is_here(value)
+                || is_of_service && !self.elsewhere.contains(value.trim_end_matches('.'))
+        });
+        Ok(until_ms.saturating_sub(now_ms()))
+    }
+}
+
+/// A member that no site names stands at the one that has its address.
+pub(crate) fn all(
+    snapshot: &SteeringSnapshot,
+    mut members: BTreeMap<MemberId, String>,
+) -> Vec<TrafficSite> {
+    let named =
+        |site: &Site| BTreeSet::from_iter(site.other_members.iter().copied().chain(site.member));
+    members.retain(|id, _| {
+        snapshot
+            .sites
+            .values()
+            .all(|it| !named(&it.document).contains(id))
+    });
+    let book = address_book(snapshot);
     let mut served: BTreeMap<&SiteCode, BTreeMap<&LineCode, usize>> = BTreeMap::new();
     for (line, families) in snapshot
         .owners
@@ -26,18 +100,16 @@ pub(crate) fn all(snapshot: &SteeringSnapshot) -> Vec<TrafficSite> {
     let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
     let sites = snapshot.sites.values().map(|it| &it.document).map(|site| {
         let lines = served.remove(&site.code).into_iter().flatten();
+        let found = members
+            .iter()
+            .filter(|(_, address)| book.is_at(address, site.code.as_str()));
         TrafficSite {
             name: site.code.to_string(),
             is_healthy: match site.intent {
                 Intent::Auto => health.site(site).is_alive(),
                 intent => intent == Intent::ForcedUp,
             },
-            members: site
-                .other_members
-                .iter()
-                .copied()
-                .chain(site.member)
-                .collect(),
+            members: found.map(|(id, _)| *id).chain(named(site)).collect(),
             lines: lines
                 .map(|(line, services)| ServedLine {
                     line: line.to_string(),

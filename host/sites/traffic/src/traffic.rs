@@ -7,14 +7,14 @@ use std::time::Duration;
 use async_trait::async_trait;
 use portolan_consensus::documents::DocumentError;
 use portolan_site_model::{
-    ClusterName, DataForecast, DataSites, Followers, LineMove, QuorumForecast, Scenario, Services,
-    SitesError, Traffic, TrafficForecast, TrafficSite,
+    AddressBook, ClusterName, DataForecast, DataSites, Effort, Finding, Followers, LineMove, Need,
+    QuorumForecast, Scenario, Services, SitesError, Traffic, TrafficForecast, TrafficSite, Trial,
 };
 use portolan_steering::{ErrorKind, Steering, SteeringError};
 
 use crate::followers::FollowerCache;
 use crate::forecast::TrafficForecaster;
-use crate::{differences, evacuation, followers, sites, verify};
+use crate::{differences, evacuation, followers, provider_trial, sites, spares, verify};
 
 /// DNS steering, as evacuations and forecasts use it.
 pub struct SiteTraffic {
@@ -38,7 +38,59 @@ impl SiteTraffic {
 impl Traffic for SiteTraffic {
     async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError> {
         let snapshot = self.steering.store.current_snapshot().await;
-        Ok(sites::all(&snapshot.map_err(sites_error)?))
+        Ok(sites::all(
+            &snapshot.map_err(sites_error)?,
+            self.steering.member().addresses(),
+        ))
+    }
+
+    async fn addresses(&self) -> Result<AddressBook, SitesError> {
+        let snapshot = self.steering.store.current_snapshot().await;
+        Ok(sites::address_book(&snapshot.map_err(sites_error)?))
+    }
+
+    async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding> {
+        match trials {
+            [] => Vec::new(),
+            [
+                Trial::Provider {
+                    binding,
+                    zone,
+                    name,
+                    ..
+                },
+            ] => {
+                vec![
+                    Box::pin(provider_trial::run(
+                        &self.steering,
+                        [binding, zone, name].map(String::as_str),
+                        effort,
+                    ))
+                    .await,
+                ]
+            }
+            checks => {
+                let snapshot = self.steering.store.current_snapshot().await;
+                spares::try_out(
+                    &self.steering,
+                    &snapshot.unwrap_or_default(),
+                    checks,
+                    effort,
+                )
+                .await
+            }
+        }
+    }
+
+    async fn spares(&self, moves: &[LineMove]) -> Result<Vec<Need>, SitesError> {
+        let snapshot = self.steering.store.current_snapshot().await;
+        Ok(spares::needs(&snapshot.map_err(sites_error)?, moves))
+    }
+
+    async fn lingering(&self, site: &str) -> Result<Duration, SitesError> {
+        verify::lingering(&self.steering, site)
+            .await
+            .map_err(sites_error)
     }
 
     async fn forecast(
@@ -46,11 +98,9 @@ impl Traffic for SiteTraffic {
         scenario: &Scenario,
         quorum: &QuorumForecast,
         data: &DataForecast,
-        asks_providers: bool,
+        effort: Effort,
     ) -> Result<TrafficForecast, SitesError> {
-        let forecast = self
-            .forecaster
-            .forecast(scenario, quorum, data, asks_providers);
+        let forecast = self.forecaster.forecast(scenario, quorum, data, effort);
         forecast.await.map_err(sites_error)
     }
 

@@ -5,16 +5,19 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use portolan_consensus::Consistency::Stale;
+use portolan_consensus::Space;
+use portolan_consensus::documents::decode;
 use portolan_dns::{DomainName, ZoneName};
 use portolan_lines::{Owner, Service, Target};
 use portolan_site_model::{Scenario, Services, SiteChange, is_same_site};
 use portolan_steering::{Steering, SteeringError};
-use portolan_steering_store::SteeringSnapshot;
+use portolan_steering_store::{NameDocument as _, OwnedSets, SteeringSnapshot};
 use tokio::time::Instant;
 
 use crate::evacuation::{PATIENCE, is_at, settled};
 use crate::forecast::Providers;
 use crate::nodes;
+use crate::sites::PlaceValues;
 
 /// How many copies of zones are verified at the same time.
 const COPIES_AT_ONCE: usize = 8;
@@ -37,10 +40,25 @@ pub(crate) async fn verify(
         force,
         without_lines,
     };
+    let written = match (scenario.change, services) {
+        (SiteChange::Return, _) | (_, Services::Following) => BTreeSet::new(),
+        _ => still_written(steering, &PlaceValues::of(snapshot, &scenario.site)).await?,
+    };
+    // Its line has left before the plan, and the provider does not have that yet.
+    let is_overdue = |service: &Service| {
+        let owners = snapshot.owners.get(service.name.as_str());
+        !written.is_empty()
+            && service.domain().is_ok_and(|it| written.contains(&it))
+            && !owners.is_some_and(|it| {
+                it.document
+                    .each()
+                    .any(|(_, _, owner)| is_at(owner, &scenario.site))
+            })
+    };
     let mut zones: BTreeMap<&ZoneName, BTreeSet<DomainName>> = BTreeMap::new();
     for service in Vec::from_iter(snapshot.services.values().map(|it| &it.document)) {
         let is_touched = match &service.target {
-            Target::Sites(_) => selection.is_touched(service)?,
+            Target::Sites(_) => selection.is_touched(service)? || is_overdue(service),
             Target::Cluster(_) if services == Services::Independent => false,
             Target::Cluster(target) => {
                 let all = steering.planner.clusters.placement(target).await;
@@ -71,6 +89,39 @@ pub(crate) async fn verify(
         longest = longest.max(ttl?);
     }
     Ok(longest)
+}
+
+/// The names at which a provider was last given one of a site's addresses.
+async fn still_written(
+    steering: &Steering,
+    values: &PlaceValues,
+) -> Result<BTreeSet<DomainName>, SteeringError> {
+    let (state, mut names) = (steering.member().state(Stale).await?, BTreeSet::new());
+    for (key, record) in state.range(Space::Steering, OwnedSets::PREFIX, "") {
+        if str::from_utf8(&record.value).is_ok_and(|it| values.may_be_in(it)) {
+            let owned: OwnedSets = decode(&key, &record.value)?;
+            let origin = owned.origin.clone();
+            for (key, set) in owned.at(&origin) {
+                let mut written = set.last.iter().flat_map(|it| &it.values);
+                names.extend(
+                    written
+                        .any(|it| it.enabled && values.is_here(&it.content))
+                        .then_some(key.name),
+                );
+            }
+        }
+    }
+    Ok(names)
+}
+
+/// How long resolvers may still hold an answer of any zone that leads to a site.
+pub(crate) async fn lingering(steering: &Steering, site: &str) -> Result<Duration, SteeringError> {
+    let values = PlaceValues::of(&steering.store.current_snapshot().await?, site);
+    let mut longest_ms = 0;
+    for zone in steering.store.histories().zones().await? {
+        longest_ms = longest_ms.max(values.lingering_ms(&steering.store, &zone).await?);
+    }
+    Ok(Duration::from_millis(longest_ms))
 }
 
 /// Finds the services of one step among those that run at sites.

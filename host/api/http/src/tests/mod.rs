@@ -140,6 +140,7 @@ impl Daemon {
             traffic: Arc::new(SiteTraffic::new(Arc::clone(&steering))),
             data: Arc::new(SiteData::new(member.clone(), Arc::clone(&shards))),
             caller: HookCaller::new(None, None).unwrap(),
+            sentinel_port: None,
         };
         let domains = Domains {
             member: member.clone(),

@@ -15,7 +15,7 @@ use crate::table::{json_text, table};
 use crate::{ClientError, Session};
 
 /// What `--default` takes.
-const NAMES: [&str; 13] = [
+const NAMES: [&str; 14] = [
     "probe_interval_ms",
     "probe_timeout_ms",
     "failover_after",
@@ -29,6 +29,7 @@ const NAMES: [&str; 13] = [
     "sentinel_name",
     "min_replicas_to_write",
     "replica_max_lag",
+    "accepted_differences",
 ];
 
 /// The settings to change. Those that are not given stay the same.
@@ -87,6 +88,14 @@ pub struct Changes {
     #[arg(long, value_name = "N|auto|off")]
     #[serde(skip_serializing_if = "Option::is_none")]
     replica_max_lag: Option<MaxLag>,
+    /// In what replicas may differ from their masters, by the names that `portolan site check` shows; replaces the list
+    #[arg(
+        long = "accept-differences",
+        value_name = "NAME,...",
+        value_delimiter = ','
+    )]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    accepted_differences: Vec<String>,
     /// Reset a setting, such as probe_interval_ms, to the daemon's option or to none; may be given several times
     #[arg(
         long = "default",
@@ -241,6 +250,7 @@ mod tests {
             sentinel_name: Some("a".into()),
             min_replicas_to_write: Some(1),
             replica_max_lag: "1".parse().ok(),
+            accepted_differences: ["version".to_owned()].into(),
             ..Default::default()
         });
         let mut known: Vec<&str> = known

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::check::CheckFlags;
 use super::service_choice::{ChoiceFlags, milliseconds};
-use super::site_changes::NONE;
+use super::site_changes::{NONE, number};
 use crate::resource::{Fields, given};
 
 /// The fields of a service. Those that are not given stay the same.
@@ -62,6 +62,12 @@ pub struct ServiceChanges {
     /// a value in the zone; `off` turns it off
     #[arg(long, value_name = "DURATION|off", value_parser = survivor)]
     survivor: Option<Value>,
+    /// How long its clients may fail after the loss of a site; a longer forecast is a risk [default: less than a day]
+    #[arg(long, value_name = "DURATION|none", value_parser = objective)]
+    max_recovery: Option<Value>,
+    /// How much a shard of its cluster may lose with a site, in writes (Kvrocks) or bytes
+    #[arg(long, value_name = "N|none", value_parser = number)]
+    max_data_loss: Option<Value>,
 }
 
 /// What is on or off; `--spread` is on, `--spread=false` off.
@@ -149,6 +155,8 @@ impl ServiceChanges {
             ("adopt", self.switches.adopt.map(Value::from)),
             ("update_only", self.switches.update_only.map(Value::from)),
             ("survivor", self.survivor),
+            ("max_recovery_ms", self.max_recovery),
+            ("max_data_loss", self.max_data_loss),
             ("without_lines", self.without_lines.as_ref().map(word)),
         ]);
         changes.extend(self.choice.fields());
@@ -191,6 +199,14 @@ fn survivor(text: &str) -> Result<Value, String> {
         return Ok(Value::Null);
     }
     Ok(json!({ "interval_ms": milliseconds(text)? }))
+}
+
+/// A duration, or `none`.
+fn objective(text: &str) -> Result<Value, String> {
+    match text {
+        NONE => Ok(Value::Null),
+        _ => Ok(json!(milliseconds(text)?)),
+    }
 }
 
 /// `NAMESPACE/CLUSTER`, or `none`.
@@ -278,6 +294,10 @@ mod tests {
                     "lines": [{"line": "CT", "priority": 1}, "CU"], "fallback": null}}}),
             ),
             ("--survivor off", json!({"survivor": null})),
+            (
+                "--max-recovery 2m --max-data-loss none",
+                json!({"max_recovery_ms": 120_000, "max_data_loss": null}),
+            ),
             (
                 "--follow ns/c --without-lines refuse",
                 json!({"target": {"namespace": "ns", "cluster": "c"},

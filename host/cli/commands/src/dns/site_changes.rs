@@ -24,6 +24,9 @@ pub struct SiteChanges {
     /// Another member at the site, for forecasts and evacuations; the flags replace the whole list
     #[arg(long = "other-member", value_name = "ID|none", value_delimiter = ',', value_parser = number)]
     other_members: Vec<Value>,
+    /// A name whose fixed records may go down with the site; the flags replace the whole list
+    #[arg(long = "own-name", value_name = "NAME|none", value_delimiter = ',', value_parser = own_name)]
+    own_names: Vec<Value>,
     /// A line that it serves, with its priority (the lowest first); the flags replace the whole list, so give
     /// one for each line
     #[arg(long = "line", value_name = "LINE[:PRIORITY]|none", value_parser = line)]
@@ -78,6 +81,7 @@ impl SiteChanges {
             ("name", self.name.map(Value::from)),
             ("member", self.member),
             ("other_members", list(self.other_members)),
+            ("own_names", list(self.own_names)),
             ("lines", list(self.lines)),
             ("fallback", self.fallback),
             ("check_address", self.check_address),
@@ -106,6 +110,14 @@ pub(super) fn line(text: &str) -> Result<Value, String> {
     match priority {
         Some((code, priority)) => Ok(json!({"line": LineCode::parse(code)?, "priority": priority})),
         None => Ok(json!(LineCode::parse(text)?)),
+    }
+}
+
+/// A domain name, or `none`.
+fn own_name(text: &str) -> Result<Value, String> {
+    match text {
+        NONE => Ok(Value::Null),
+        name => Ok(json!(portolan_dns::DomainName::parse(name)?)),
     }
 }
 

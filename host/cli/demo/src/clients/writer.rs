@@ -111,7 +111,7 @@ impl Writer {
     }
 }
 
-async fn connect(server: SocketAddr) -> redis::RedisResult<MultiplexedConnection> {
+pub(crate) async fn connect(server: SocketAddr) -> redis::RedisResult<MultiplexedConnection> {
     let config = AsyncConnectionConfig::new()
         .set_connection_timeout(Some(TIMEOUT))
         .set_response_timeout(Some(TIMEOUT));

@@ -48,6 +48,9 @@ pub struct Node {
     /// Its site and its priority.
     #[serde(default, skip_serializing_if = "Placement::is_empty")]
     pub placement: Placement,
+    /// The site that has its address, if its operator has named none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub found_at: Option<String>,
     /// Whether an operator or an evacuation has taken it out of service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_drained: bool,
@@ -81,11 +84,14 @@ fn first_version() -> u64 {
 }
 
 impl Node {
+    /// The site where it stands.
+    pub fn site(&self) -> Option<&str> {
+        self.placement.site.as_deref().or(self.found_at.as_deref())
+    }
+
     /// Whether it stands at a site. Names of sites are compared without regard to case.
     pub fn is_at(&self, site: &str) -> bool {
-        self.placement
-            .site
-            .as_ref()
+        self.site()
             .is_some_and(|own| own.eq_ignore_ascii_case(site))
     }
 
@@ -140,6 +146,7 @@ impl Node {
             shared_up_to: None,
             is_volatile: false,
             placement: node.placement,
+            found_at: None,
             is_drained: false,
             outage: None,
             is_kept_from_elections: false,

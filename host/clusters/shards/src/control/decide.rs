@@ -25,6 +25,7 @@ mod outage;
 mod promoted;
 mod repair;
 mod restart;
+mod shortfall;
 #[cfg(test)]
 mod tests;
 
@@ -52,6 +53,8 @@ pub(super) struct RoundInputs<'a> {
     pub(super) options: &'a ShardsOptions,
     /// Whether all members can read handovers and losses.
     pub(super) is_upgraded: bool,
+    /// Whether all members know a stored shortfall.
+    pub(super) keeps_shortfalls: bool,
     /// Whether to compare the full topology of nodes that have the right version.
     pub(super) compares: bool,
     /// The nodes at which such a comparison has found other content.
@@ -179,6 +182,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
         .filter(|it| !inputs.evidence(*it).is_outdated);
     for shard in current {
         let steps = [
+            shortfall::decide,
             follow::decide,
             promoted::decide,
             appointment::decide,

@@ -153,6 +153,7 @@ impl<'a> Aftermath<'a> {
             health: &self.health,
             options,
             is_upgraded: true,
+            keeps_shortfalls: true,
             compares: false,
             differing: &[],
         });

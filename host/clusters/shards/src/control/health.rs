@@ -358,6 +358,12 @@ impl ProbeHistory {
         })
     }
 
+    /// The same, since that master has last answered.
+    pub(super) fn has_failed_to_replace(&self, id: &NodeId, master: &NodeId) -> bool {
+        let silent_since = self.of(master, |node| node.misses.times.map(|(first, _)| first));
+        self.has_failed_takeover(id) && self.of(id, |node| node.failed_at) >= silent_since
+    }
+
     /// The process that a node had when this leader last saw it as the master.
     pub(super) fn process_as_master(&self, id: &NodeId) -> Option<&String> {
         self.nodes.get(id)?.process_as_master.as_ref()

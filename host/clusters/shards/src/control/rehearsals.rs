@@ -54,10 +54,12 @@ async fn rehearse(member: &Member, shards: &Shards) {
         let all = Vec::from_iter(all.into_iter().map(|it| (former.remove(&it), it)));
         for cluster_ref in former.keys() {
             shards.nodes.blockers.set_own(cluster_ref, vec![]);
+            shards.nodes.rehearsals.forget(cluster_ref);
         }
+        let leads = member.leadership().borrow().leader == Some(member.id());
         let mut rehearsed = stream::iter(all)
             .map(|(before, cluster_ref)| {
-                Box::pin(rehearse_if_due(shards, cluster_ref, before, least))
+                Box::pin(rehearse_if_due(shards, cluster_ref, before, least, leads))
             })
             .buffer_unordered(AT_ONCE);
         while let Some(next) = rehearsed.next().await {
@@ -71,13 +73,20 @@ async fn rehearse_if_due(
     cluster_ref: ClusterRef,
     before: Option<Rehearsed>,
     least: Duration,
+    leads: bool,
 ) -> Option<(ClusterRef, Rehearsed)> {
     let earlier = match before {
         Some(before) if Instant::now() < before.due => return Some((cluster_ref, before)),
         before => before.map(|it| it.blockers).unwrap_or_default(),
     };
     let cluster = shards.store.here(&cluster_ref).await.ok()??.document;
-    let blockers = shards.nodes.rehearse(&cluster).await;
+    // Forecasts take the leader's comparison.
+    let compares = leads && cluster.has_sites();
+    let rehearsal = shards
+        .nodes
+        .rehearse(&cluster_ref, &cluster, compares)
+        .await;
+    let blockers = rehearsal.blockers.clone();
     let lasting = blockers
         .iter()
         .filter(|it| !it.is_silence || earlier.contains(it));

@@ -198,6 +198,10 @@ impl<'a> Rounds<'a> {
             health: &self.health,
             options,
             is_upgraded: self.store.is_upgraded(),
+            keeps_shortfalls: self
+                .store
+                .group
+                .supports(portolan_consensus::Feature::Evidence),
             // At first for what the last leader has left, and then not in the same round for all clusters.
             compares: self.count == 1
                 || (self.count + stored.created.0).is_multiple_of(COMPARE_EVERY),

@@ -28,7 +28,7 @@ pub struct PushReport {
     pub reached: Vec<NodeAddr>,
     /// The nodes that do not, and why.
     pub failed: Vec<Unreached>,
-    /// The settings of new nodes that invite the loss of data.
+    /// The settings of new nodes that invite the loss of data, or in which a new master differs from the old one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

@@ -2,16 +2,88 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join_all};
 use parking_lot::Mutex;
 use portolan_consensus::MemberId;
 use portolan_engine::{NodeAccess, NodeError, NodeId};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
-use super::Nodes;
+use super::{Comparison, Link, Nodes};
 use crate::model::{Cluster, Node, Outage};
 use crate::names::ClusterRef;
+
+/// How long a rehearsal counts: this long at least, and this long for each cluster, since many are rehearsed less often.
+const VALID: (Duration, Duration) = (Duration::from_secs(120), Duration::from_millis(200));
+
+/// What one member has found in a cluster, on new connections.
+#[derive(Debug)]
+pub struct Rehearsal {
+    /// The version of the cluster.
+    pub(crate) version: u64,
+    began: Instant,
+    /// The nodes that have taken all commands.
+    answered: Vec<NodeId>,
+    pub(crate) blockers: Vec<Blocker>,
+    /// None if that was not asked for.
+    pub(crate) comparisons: Option<Vec<Comparison>>,
+}
+
+impl Rehearsal {
+    /// How long ago it began.
+    pub fn age(&self) -> Duration {
+        self.began.elapsed()
+    }
+
+    /// Whether a node could take its part, or why not, as the end of a sentence about it. None if that has not shown.
+    pub fn outcome_at(&self, node: &NodeId) -> Option<Result<(), &str>> {
+        match self.blockers.iter().find(|it| it.node == *node) {
+            Some(blocker) => Some(Err(&blocker.text)),
+            None => self.answered.contains(node).then_some(Ok(())),
+        }
+    }
+
+    /// How a replica compares with its master, if both have answered.
+    pub fn comparison_of(&self, replica: &NodeId) -> Option<&Comparison> {
+        self.comparisons
+            .iter()
+            .flatten()
+            .find(|it| it.replica == *replica)
+    }
+
+    /// Whether all nodes have answered, and nothing was wrong.
+    pub(crate) fn is_clean(&self, cluster: &Cluster) -> bool {
+        let is_equal =
+            |it: &Comparison| it.link == Link::Live && it.unaccepted(cluster).next().is_none();
+        let replicas = cluster.nodes().count() - cluster.shards.len();
+        self.blockers.is_empty()
+            && self.answered.len() > replicas
+            && self
+                .comparisons
+                .iter()
+                .all(|all| all.len() == replicas && all.iter().all(is_equal))
+    }
+}
+
+/// This member's last rehearsal of each cluster. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Rehearsals(Arc<Mutex<HashMap<ClusterRef, Arc<Rehearsal>>>>);
+
+impl Rehearsals {
+    pub(crate) fn recent(&self, cluster_ref: &ClusterRef) -> Option<Arc<Rehearsal>> {
+        let all = self.0.lock();
+        let valid = VALID
+            .0
+            .max(VALID.1 * all.len().try_into().unwrap_or(u32::MAX));
+        all.get(cluster_ref).filter(|it| it.age() < valid).cloned()
+    }
+
+    pub(crate) fn forget(&self, cluster_ref: &ClusterRef) {
+        self.0.lock().remove(cluster_ref);
+    }
+}
 
 /// Why a node could not take its part in a failover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,14 +133,39 @@ impl Nodes {
         Some(format!("{} {}", node.addr, blocker.text))
     }
 
-    /// Rehearses at all nodes that have a peer in their shard and are not known to be gone.
-    pub(crate) async fn rehearse(&self, cluster: &Cluster) -> Vec<Blocker> {
+    /// Rehearses at all nodes that have a peer in their shard and are not known to be gone, and keeps the result.
+    pub(crate) async fn rehearse(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+        compares: bool,
+    ) -> Arc<Rehearsal> {
+        let began = Instant::now();
         let shards = cluster.shards.iter().filter(|shard| shard.nodes.len() > 1);
-        let shards = shards.map(|shard| self.rehearse_shard(cluster, &shard.nodes));
-        join_all(shards).await.concat()
+        let shards = join_all(shards.map(|shard| self.rehearse_shard(cluster, &shard.nodes)));
+        let comparisons = OptionFuture::from(compares.then(|| self.compare(cluster)));
+        let (shards, comparisons) = tokio::join!(shards, comparisons);
+        let (answered, blockers): (Vec<_>, Vec<_>) = shards.into_iter().unzip();
+        let rehearsal = Arc::new(Rehearsal {
+            version: cluster.version,
+            began,
+            answered: answered.concat(),
+            blockers: blockers.concat(),
+            comparisons,
+        });
+        self.rehearsals
+            .0
+            .lock()
+            .insert(cluster_ref.clone(), Arc::clone(&rehearsal));
+        rehearsal
     }
 
-    async fn rehearse_shard(&self, cluster: &Cluster, nodes: &[Node]) -> Vec<Blocker> {
+    /// The nodes that have taken all commands, and what is wrong.
+    async fn rehearse_shard(
+        &self,
+        cluster: &Cluster,
+        nodes: &[Node],
+    ) -> (Vec<NodeId>, Vec<Blocker>) {
         let present = nodes
             .iter()
             .filter(|it| !matches!(it.outage, Some(Outage::Down | Outage::Stranger)));
@@ -121,7 +218,10 @@ impl Nodes {
                 break;
             }
         }
-        blockers
+        (
+            logins.iter().map(|(it, _)| it.id.clone()).collect(),
+            blockers,
+        )
     }
 
     async fn admits(

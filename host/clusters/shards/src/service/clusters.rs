@@ -160,7 +160,8 @@ impl Shards {
         cluster_ref: &ClusterRef,
         cluster: &Cluster,
     ) -> Vec<String> {
-        let mut blockers = self.nodes.rehearse(cluster).await;
+        let rehearsal = self.nodes.rehearse(cluster_ref, cluster, false).await;
+        let mut blockers = rehearsal.blockers.clone();
         blockers.retain(|it| !it.is_silence);
         let warnings = blockers.iter().filter_map(|blocker| {
             let (_, node) = cluster.nodes().find(|(_, it)| it.id == blocker.node)?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_consensus::documents::until_settled;
-use portolan_engine::{NodeAddr, NodeError, NodeId, Peer, Probe, Role};
+use portolan_engine::{NodeAddr, NodeError, NodeId, Peer, Probe, Role, Severity};
 use tokio::time::{Instant, sleep};
 
 use super::PushReport;
@@ -137,7 +137,20 @@ impl Shards {
             .loss
             .as_ref()
             .is_some_and(|it| it.kept_by.is_some());
-        let pushed = match here {
+        let mut differences = vec![];
+        if here.is_ok() {
+            differences = self.nodes.objections(&cluster, master, replica).await;
+        }
+        if let Some(worst) = differences
+            .first()
+            .filter(|it| it.severity == Severity::NoRoom)
+        {
+            return Err(ShardsError::Conflict(format!(
+                "{} {}; nothing was changed",
+                replica.addr, worst.text
+            )));
+        }
+        let mut pushed = match here {
             Err(error) if !request.force => {
                 return Err(ShardsError::Conflict(format!(
                     "the master {} {error}, so it is unknown whether {} has all writes that it \
@@ -178,6 +191,11 @@ impl Shards {
                 }
             }
         };
+        differences.retain(|it| it.severity == Severity::Differs);
+        let warnings = differences
+            .iter()
+            .map(|it| format!("the new master {} {}", replica.addr, it.text));
+        pushed.warnings.extend(warnings);
         Ok((replica.id.clone(), pushed))
     }
 

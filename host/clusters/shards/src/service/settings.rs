@@ -1,5 +1,6 @@
 //! The operator's settings for a cluster and its shards. They are not pushed to the nodes.
 
+use portolan_consensus::Feature;
 use portolan_engine::{EngineKind, NodeError};
 
 use crate::error::ShardsError;
@@ -42,6 +43,13 @@ impl Shards {
             return Err(ShardsError::invalid(
                 "min_replicas_to_write",
                 "this is only for Redis and Valkey",
+            ));
+        }
+        if !settings.accepted_differences.is_empty()
+            && !self.store.group.supports(Feature::Evidence)
+        {
+            return Err(ShardsError::Conflict(
+                "`accepted_differences` needs all members to be upgraded".into(),
             ));
         }
         if settings.sentinel_name != former.sentinel_name {

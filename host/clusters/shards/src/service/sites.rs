@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::Feature;
 use portolan_consensus::documents::until_settled;
-use portolan_engine::{NodeError, NodeId, Role};
+use portolan_engine::{NodeError, NodeId, Role, Severity};
 use tokio_util::sync::CancellationToken;
 
 use super::handover_batch::{HandoverReport, hand_over_all};
@@ -38,9 +38,17 @@ impl<'a> ClusterAtSites<'a> {
         }
     }
 
-    /// What the controller would do after the loss of a site. Nodes are asked only if no round has probed this topology.
-    pub async fn forecast_loss(self, cluster: &Cluster, loss: SiteLoss<'_>) -> Vec<ShardOutlook> {
-        let answers = self.answers(cluster).await;
+    /// What the controller would do after the loss of a site. Nodes are asked `afresh`, or if no round has probed this topology.
+    pub async fn forecast_loss(
+        self,
+        cluster: &Cluster,
+        loss: SiteLoss<'_>,
+        afresh: bool,
+    ) -> Vec<ShardOutlook> {
+        let answers = match afresh {
+            true => Arc::new(Box::pin(self.ask(cluster)).await),
+            false => self.answers(cluster).await,
+        };
         self.after_loss(cluster, &answers, loss).await
     }
 
@@ -143,6 +151,37 @@ impl<'a> ClusterAtSites<'a> {
             Ok(vec![])
         });
         stored.await.map(drop)
+    }
+
+    /// Stores the site that has the address of each node for which its operator has named none.
+    pub async fn locate(
+        self,
+        site_of: impl Fn(&Node) -> Option<String> + Send + Sync,
+    ) -> Result<(), ShardsError> {
+        let stored = self.shards.store.update(self.cluster_ref, |cluster| {
+            for node in cluster.shards.iter_mut().flat_map(|it| &mut it.nodes) {
+                node.found_at = site_of(node);
+            }
+            Ok(vec![])
+        });
+        stored.await.map(drop)
+    }
+
+    /// Whether a probe shows the stored master of a shard ready for writes. It sends none, which a restart would count.
+    pub async fn is_writable(self, cluster: &Cluster, shard: &Shard) -> bool {
+        let Some(master) = shard.master().filter(|_| !shard.is_handing_over()) else {
+            return false;
+        };
+        self.shards
+            .nodes
+            .probe(cluster, master)
+            .await
+            .is_ok_and(|it| {
+                it.role == Role::Master
+                    && it.write_refusal.is_none()
+                    && !it.is_fenced
+                    && !it.is_cluster_down
+            })
     }
 
     /// Checks that the master of a shard takes a write. No data changes.
@@ -257,7 +296,9 @@ impl<'a> ClusterAtSites<'a> {
     ) -> Result<RelocationStep, ShardsError> {
         let store = &self.shards.store;
         let probed = store.cluster(self.cluster_ref).await?;
-        let answers = self.ask(&probed.document).await;
+        let mut answers = self.ask(&probed.document).await;
+        self.pass_over_cramped(&probed.document, &mut answers, relocation)
+            .await;
         // What the rounds have noted meanwhile need not cost another probe.
         let latest = store.here(self.cluster_ref).await?;
         let stored = latest
@@ -281,6 +322,39 @@ impl<'a> ClusterAtSites<'a> {
             self.announce(survey, &step.cluster).await?;
         }
         Ok(step)
+    }
+
+    /// Turns the probes of those successors into errors that have no room for the data. Not even force moves a master there.
+    async fn pass_over_cramped(
+        self,
+        cluster: &Cluster,
+        answers: &mut NodeAnswers,
+        relocation: Relocation<'_>,
+    ) {
+        let mut asked = vec![];
+        for ((index, node), seen) in cluster.nodes().zip(&mut answers.seen) {
+            let Some(master) = cluster.shards[index].master().filter(|it| it.id != node.id) else {
+                continue;
+            };
+            let could_succeed = match relocation {
+                Relocation::Evacuate { site, .. } => master.is_at(site) && !node.is_at(site),
+                Relocation::Return(site) => node.mark_of(site).is_some_and(|it| it.was_master),
+            };
+            if could_succeed && seen.is_ok() {
+                asked.push(async move {
+                    let mut all = self
+                        .shards
+                        .nodes
+                        .objections(cluster, master, node)
+                        .await
+                        .into_iter();
+                    if let Some(worst) = all.find(|it| it.severity == Severity::NoRoom) {
+                        *seen = Err(NodeError::Unsupported(worst.text));
+                    }
+                });
+            }
+        }
+        join_all(asked).await;
     }
 
     /// A leader that has died in a handover leaves the old master paused, and its clients waiting, for seconds.

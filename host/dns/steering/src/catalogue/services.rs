@@ -265,6 +265,16 @@ impl Services {
         self.check_sites(service, before).await?;
         check_hosts_of(&self.store, service).await?;
         check_level(&self.store.member, "update_only", service.update_only)?;
+        check_level(
+            &self.store.member,
+            "max_recovery_ms",
+            service.max_recovery_ms.is_some(),
+        )?;
+        check_level(
+            &self.store.member,
+            "max_data_loss",
+            service.max_data_loss.is_some(),
+        )?;
         for field in service.choice_fields() {
             check_level(&self.store.member, field, true)?;
         }

@@ -302,6 +302,7 @@ impl Sites {
             "other_members",
             !site.other_members.is_empty(),
         )?;
+        check_level(&self.store.member, "own_names", !site.own_names.is_empty())?;
         let before = current.as_ref().map(|it| &it.document);
         let old_host = before.and_then(|it| it.host.as_ref());
         if site.host.is_some() && site.host.as_ref() != old_host {

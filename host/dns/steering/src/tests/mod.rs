@@ -10,6 +10,7 @@ mod level_2_access;
 mod level_2_evacuations;
 mod level_2_policies;
 mod level_2_uplinks;
+mod level_3;
 mod lines;
 mod lying_provider;
 mod mirrors;

@@ -97,6 +97,9 @@ pub enum Feature {
     Evacuations,
     /// What a checkpoint notes so that watches resume after a restart.
     WatchHistory,
+    /// The evidence of forecasts and plans, sites that are found by addresses, the names that belong to a site, recovery
+    /// objectives, accepted differences between nodes, what a chosen master still lacks, and the answers that resolvers may still hold.
+    Evidence,
 }
 
 impl Feature {
@@ -123,6 +126,7 @@ impl Feature {
             | Self::Evacuations
             | Self::WatchHistory
             | Self::Verification => 2,
+            Self::Evidence => 3,
         }
     }
 }

@@ -21,7 +21,7 @@ impl Gauges {
         Ok(Self {
             risks: gauge(
                 "portolan_site_risks",
-                "What would not recover if the site died now.",
+                "What would not recover if the site died now, or is not proven to.",
                 &["site"],
             )?,
             evacuated: gauge(

@@ -5,7 +5,7 @@ use std::time::Duration;
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::Worker;
 use portolan_consensus::documents::guarded_put;
-use portolan_site_model::{Readiness, SitesError};
+use portolan_site_model::{Effort, Readiness, SitesError};
 use portolan_types::now_ms;
 use tokio::time::{Instant, sleep};
 
@@ -60,6 +60,7 @@ async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<(), SitesErr
 
 /// Nothing while there is only one site, or one is out of service: that no other can be lost then is no news.
 async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
+    sites.forecaster.locate().await?;
     let (all, (_, state)) = (
         sites.forecaster.sites().await?,
         sites.store.state(Stale).await?,
@@ -71,7 +72,7 @@ async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
     for site in all {
         let mut risks = sites
             .forecaster
-            .one(&loss_of(&site.name), false)
+            .one(&loss_of(&site.name), Effort::Routine)
             .await?
             .risks;
         let count = risks.len();

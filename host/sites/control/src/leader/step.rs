@@ -2,18 +2,21 @@
 
 use std::time::Duration;
 
-use portolan_consensus::{Revision, Txn};
-use portolan_site_model::{Direction, Phase, Plan, Services, SitesError, Step, StepKind};
+use portolan_consensus::Revision;
+use portolan_site_model::{
+    Dependency, Direction, Effort, LineMove, Phase, Plan, Proof, Services, SitesError, Step,
+    StepKind,
+};
 use portolan_types::now_ms;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{follow, leadership, until};
 use crate::caller::Attempt;
-use crate::forecaster::{objection, with_others};
-use crate::progress::{Findings, StepEnd};
+use crate::forecaster::{effort_of, objection, sentence, with_others};
+use crate::progress::{Findings, StepEnd, millis};
 use crate::sites::Sites;
-use crate::store::put_forecast;
+use crate::stalls;
 
 /// The first and the longest pause between two attempts: of Portolan's own steps, and of calls. It doubles.
 const OWN_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
@@ -45,6 +48,46 @@ impl<'a> StepRun<'a> {
     }
 
     pub(super) async fn until_ended(&mut self) -> StepEnd {
+        let end = self.attempts().await;
+        let step = self.step();
+        if matches!(step.kind, StepKind::MoveMasters | StepKind::Verify) && self.moves_masters() {
+            self.add_stalls().await;
+        }
+        if !self.sites.store.keeps_evidence() {
+            self.findings.unproven.clear();
+        }
+        // A server that has answered was called, and its refusal stands.
+        if let (StepEnd::Failed(_), Some(hook), true) = (&end, &step.hook, self.plan.force)
+            && let Err(reason) = self.sites.forecaster.witness.try_hook(hook).await
+        {
+            return StepEnd::Passed(reason);
+        }
+        end
+    }
+
+    fn moves_masters(&self) -> bool {
+        self.plan
+            .steps
+            .iter()
+            .any(|it| it.kind == StepKind::MoveMasters)
+    }
+
+    async fn add_stalls(&mut self) {
+        let (longest, is_whole) = stalls::longest(self.sites, self.plan)
+            .await
+            .unwrap_or_default();
+        self.findings.stalls.extend(longest);
+        if !is_whole {
+            let text = "no member has watched the writes all the time, so they may have stalled for longer";
+            self.findings.unproven.push(text.to_owned());
+        }
+    }
+
+    fn note_unproven<'d>(&mut self, all: impl Iterator<Item = &'d Dependency>) {
+        self.findings.unproven = all.map(|it| sentence(&it.subject, &it.message)).collect();
+    }
+
+    async fn attempts(&mut self) -> StepEnd {
         let (kind, stop, began) = (self.step().kind, self.stop, Instant::now());
         let (mut pause, longest_pause) = if kind == StepKind::Call {
             CALL_PAUSES
@@ -136,35 +179,24 @@ impl<'a> StepRun<'a> {
         }
     }
 
-    async fn check(&self) -> Result<(), SitesError> {
+    async fn check(&mut self) -> Result<(), SitesError> {
         let Self { sites, plan, .. } = *self;
         self.check_successor().await?;
-        for step in &plan.steps {
-            if let Some(call) = step.hook.as_ref().and_then(|it| it.call.as_ref()) {
-                let usable = sites
-                    .credentials
-                    .of(call)
-                    .await
-                    .and_then(|_| sites.caller.reach(call));
-                if let Some(error) = usable.err().filter(|it| !it.is_transient()) {
-                    return Err(SitesError::Conflict(format!(
-                        "the hook {} cannot be called: {error}",
-                        step.name()
-                    )));
-                }
-            }
-        }
         let shown = sites.store.forecast(plan.id).await?;
-        let is_fresh = shown
-            .as_ref()
-            .is_some_and(|it| it.risks.is_empty() && now_ms() < it.at_ms + FRESH_MS);
-        let forecast = sites.forecaster.one(&plan.scenario, !is_fresh).await?;
+        let is_fresh = shown.as_ref().is_some_and(|it| {
+            it.risks.is_empty() && it.unproven().next().is_none() && now_ms() < it.at_ms + FRESH_MS
+        });
+        let forecast = sites
+            .forecaster
+            .one(&plan.scenario, effort_of(!is_fresh))
+            .await?;
+        self.note_unproven(forecast.unproven());
         let objection = objection(plan, &forecast);
         // The report compares with what the operator has seen, unless that could not have been carried out.
         if shown.is_none_or(|it| !it.risks.is_empty() && objection.is_none()) {
             sites
                 .store
-                .commit(put_forecast(Txn::new(), plan.id, forecast))
+                .commit(sites.store.put_forecast(plan.id, forecast))
                 .await?;
         }
         objection.map_or(Ok(()), |it| Err(SitesError::Unavailable(it)))
@@ -183,12 +215,27 @@ impl<'a> StepRun<'a> {
             .traffic
             .verify(&self.plan.scenario, services, self.plan.force)
             .await?;
+        let ttl = ttl.max(self.lingering().await?);
         self.findings.ttl = Some(if ttl.is_zero() {
             ttl
         } else {
             ttl + TTL_ROUNDING
         });
         Ok(())
+    }
+
+    /// How long resolvers may still send clients to the site, by what was changed before the plan or by the plan.
+    async fn lingering(&self) -> Result<Duration, SitesError> {
+        match self.plan.direction() {
+            Direction::Evacuate => {
+                self.sites
+                    .forecaster
+                    .traffic
+                    .lingering(&self.plan.scenario.site)
+                    .await
+            }
+            Direction::Return => Ok(Duration::ZERO),
+        }
     }
 
     async fn wait_ttl(&self) -> Result<(), SitesError> {
@@ -204,7 +251,8 @@ impl<'a> StepRun<'a> {
                     .await?
                     .map(|it| it.lines);
                 let longest_ms = lines.iter().flatten().map(|it| it.old_answer_ms()).max();
-                step.started_ms.unwrap_or_else(now_ms) + longest_ms.unwrap_or(0)
+                let forecast_ms = step.started_ms.unwrap_or_else(now_ms) + longest_ms.unwrap_or(0);
+                forecast_ms.max(now_ms() + millis(self.lingering().await?))
             }
         };
         sleep(until(until_ms)).await;
@@ -236,23 +284,45 @@ impl<'a> StepRun<'a> {
         let (traffic, data) = (&self.sites.forecaster.traffic, &self.sites.forecaster.data);
         let (scenario, force) = (&self.plan.scenario, self.plan.force);
         let lines = traffic.verify(scenario, Services::Independent, force);
-        if self
-            .plan
-            .steps
-            .iter()
-            .any(|it| it.kind == StepKind::MoveMasters)
-        {
+        if self.moves_masters() {
             let followers = traffic.verify(scenario, Services::Following, force);
             tokio::try_join!(lines, followers, data.verify(scenario, force))?;
         } else {
             lines.await?;
         }
         if let Some(forecast) = self.sites.store.forecast(self.plan.id).await? {
+            let began_ms = self.plan.steps[0].started_ms.unwrap_or(0);
             let lines = traffic.differences(&forecast.lines).await?;
-            self.findings.differences =
-                [lines, data.differences(&forecast.masters).await?].concat();
+            let masters = data.differences(&forecast.masters, began_ms).await?;
+            let failed = self.try_services(&forecast.lines).await?;
+            if let Some(first) = failed.first().filter(|_| !force) {
+                return Err(SitesError::Unavailable(with_others(
+                    first,
+                    failed.len() - 1,
+                )));
+            }
+            self.findings.differences = [failed, lines, masters].concat();
         }
         Ok(())
+    }
+
+    /// Runs the checks of the sites that have got the lines. Returns those that fail.
+    async fn try_services(&mut self, lines: &[LineMove]) -> Result<Vec<String>, SitesError> {
+        let forecaster = &self.sites.forecaster;
+        let (needs, own) = (
+            forecaster.traffic.spares(lines).await?,
+            [forecaster.member.id()].into(),
+        );
+        let tried = forecaster
+            .witness
+            .hear(needs, &own, &own, Effort::Afresh)
+            .await
+            .dependencies;
+        let in_state = |state| tried.iter().filter(move |it| it.state == state);
+        self.note_unproven(in_state(Proof::Unproven));
+        Ok(in_state(Proof::Failed)
+            .map(|it| sentence(&it.subject, &it.message))
+            .collect())
     }
 
     async fn call(&self) -> Result<(), SitesError> {
@@ -270,6 +340,8 @@ impl<'a> StepRun<'a> {
         let credential = sites.credentials.of(call).await?;
         sites.store.member.confirm_leadership().await?;
         sites
+            .forecaster
+            .witness
             .caller
             .send(
                 call,

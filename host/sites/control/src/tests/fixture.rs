@@ -1,6 +1,7 @@
-//! `tests/level-2.json` has the documents of feature level 2, with all their fields. Every later release reads them.
+//! `tests/level-N.json` has the documents of each feature level, with all their fields. Every later release reads them.
 
 use portolan_consensus::Txn;
+use portolan_consensus::documents::decode;
 
 use super::*;
 use crate::leader::fence::Fence;
@@ -46,4 +47,18 @@ async fn the_documents_of_level_2_are_read_whole_and_their_plan_goes_on() {
     stage.lead_anew();
     stage.ends(7, PlanState::Done).await;
     assert_eq!(stage.twin.moves(), ["masters: evacuation"]);
+}
+
+#[test]
+fn the_evidence_of_level_3_is_read_whole() {
+    let fixture: Value = serde_json::from_str(include_str!("../../tests/level-3.json")).unwrap();
+    let text = |key: &str| fixture[key].to_string().into_bytes();
+    assert_eq!(
+        json!(decode::<Plan>("", &text("plan")).unwrap()),
+        fixture["plan"]["document"]
+    );
+    assert_eq!(
+        json!(decode::<Forecast>("", &text("forecast")).unwrap()),
+        fixture["forecast"]["document"]
+    );
 }

@@ -103,7 +103,11 @@ async fn a_call_that_is_not_allowed_stops_the_check_and_one_that_hangs_can_be_sk
     set_hook(&stage, json!({"call": {"url": url}}))
         .await
         .unwrap();
-    let refused = stage.ends(stage.start(Evacuate).await, Refused).await;
+    let at_once = stage.create("east", Evacuate, json!({"apply": true}));
+    assert_refused(at_once.await, "allow_private");
+    let id = stage.create("east", Evacuate, json!({})).await.unwrap();
+    stage.act(id, PlanAction::Apply).await.unwrap();
+    let refused = stage.ends(id, Refused).await;
     assert!(refused.reason.unwrap().contains("allow_private"));
     assert!(requests.lock().is_empty() && stage.twin.moves().is_empty());
 

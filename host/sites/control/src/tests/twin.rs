@@ -41,7 +41,7 @@ impl Traffic for Twin {
         scenario: &Scenario,
         _: &QuorumForecast,
         _: &DataForecast,
-        _: bool,
+        _: Effort,
     ) -> Result<TrafficForecast, SitesError> {
         let risks = if scenario.site == "east" {
             self.risks.lock().clone()
@@ -54,7 +54,24 @@ impl Traffic for Twin {
                 ..Default::default()
             }],
             risks,
+            ..Default::default()
         })
+    }
+
+    async fn addresses(&self) -> Result<AddressBook, SitesError> {
+        Ok(AddressBook::default())
+    }
+
+    async fn try_out(&self, _: &[&Trial], _: Effort) -> Vec<Finding> {
+        vec![]
+    }
+
+    async fn spares(&self, _: &[LineMove]) -> Result<Vec<Need>, SitesError> {
+        Ok(vec![])
+    }
+
+    async fn lingering(&self, _: &str) -> Result<Duration, SitesError> {
+        Ok(Duration::ZERO)
     }
 
     async fn move_lines(&self, scenario: &Scenario) -> Result<(), SitesError> {
@@ -90,7 +107,23 @@ impl Data for Twin {
         Ok(BTreeMap::new())
     }
 
-    async fn forecast(&self, _: &Scenario, _: &QuorumForecast) -> Result<DataForecast, SitesError> {
+    async fn locate(&self, _: &AddressBook) -> Result<(), SitesError> {
+        Ok(())
+    }
+
+    async fn try_out(&self, _: &[&Trial], _: Effort) -> Vec<Finding> {
+        vec![]
+    }
+
+    async fn watch_writes(&self, _: &Scenario, _: &(dyn Fn(Stall) + Send + Sync)) {}
+
+    async fn forecast(
+        &self,
+        _: &Scenario,
+        _: &QuorumForecast,
+        _: &AddressBook,
+        _: Effort,
+    ) -> Result<DataForecast, SitesError> {
         Ok(DataForecast::default())
     }
 
@@ -123,7 +156,7 @@ impl Data for Twin {
         Ok(())
     }
 
-    async fn differences(&self, _: &[MasterMove]) -> Result<Vec<String>, SitesError> {
+    async fn differences(&self, _: &[MasterMove], _: u64) -> Result<Vec<String>, SitesError> {
         Ok(vec![])
     }
 

@@ -3,22 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use portolan_connections::ProviderCalls;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{BindingName, Caps, DnsProvider as _, DomainName, ServiceName, ZoneName};
-use portolan_site_model::{LineMove, Risk, RiskKind};
+use portolan_site_model::{
+    Dependency, DependencyKind, Effort, Evidence, LineMove, Need, Proof, Risk, RiskKind, Scenario,
+    SiteChange, Trial,
+};
 use portolan_steering::{RecordTroubleKind, Steering, SteeringError, ZoneState, holds_addresses};
 use portolan_steering_store::{
     ActiveCopy, OwnedSets, ProviderDelay, Scope, SteeringSnapshot, keys,
 };
 use portolan_types::MemberId;
-use tokio::time::timeout;
 
 use super::outcome::{MoveKind, Outcome};
+use crate::sites::{PlaceValues, address_book};
 
-/// How long a provider may take to accept its credentials.
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 /// A quota is too small if the last change has to wait longer for it.
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
 /// A provider that takes more changes in a call sends them in one request. Others may need a request for each.
@@ -99,13 +99,18 @@ impl<'a> Providers<'a> {
             .ok()
     }
 
-    /// The moves, each with the times of its slowest provider.
+    /// The moves, each with the times of its slowest provider. Former answers that lead to `left` may last longer than the TTL.
     pub(super) async fn line_moves(
         &self,
         outcome: &Outcome,
+        left: Option<&PlaceValues>,
     ) -> Result<Vec<LineMove>, SteeringError> {
         let (store, mut all) = (&self.steering.store, Vec::new());
+        let mut lingering_ms = BTreeMap::new();
         for (kind, services) in &outcome.moves {
+            if let Some(left) = left.filter(|_| !lingering_ms.contains_key(&kind.zone)) {
+                lingering_ms.insert(&kind.zone, left.lingering_ms(store, &kind.zone).await?);
+            }
             let (mut ttl, mut provider_ms) = (kind.ttl_seconds, None);
             // A provider raises equal TTLs alike, so one name stands for all.
             let first = Scope::Names(self.domain(&services[0]).into_iter().collect());
@@ -148,31 +153,77 @@ impl<'a> Providers<'a> {
                 ttl_ms: u64::from(ttl) * 1_000,
             });
         }
+        // It is not known which name had them, so they count for the move that takes longest anyway.
+        for (zone, held_ms) in lingering_ms {
+            let of_zone = all.iter_mut().filter(|it| it.zone == zone.as_str());
+            if let Some(slowest) = of_zone.max_by_key(|it| it.ttl_ms) {
+                slowest.ttl_ms = slowest.ttl_ms.max(held_ms);
+            }
+        }
         Ok(all)
     }
 
-    /// The zones that only these members answer for.
-    pub(super) fn lost_servers(&self, lost: &BTreeSet<MemberId>) -> Vec<Risk> {
-        let is_lost = |active: &ActiveCopy| {
-            let serving = self.steering.verifier.serving_members(&active.copy);
-            !serving.is_empty() && serving.is_subset(lost)
+    /// Whether a member answers for each zone that only the provider `local` has, once these members are lost.
+    pub(super) async fn name_servers(
+        &self,
+        lost: &BTreeSet<MemberId>,
+        effort: Effort,
+    ) -> Result<Vec<Dependency>, SteeringError> {
+        let is_local = |active: &ActiveCopy| {
+            let connected = active
+                .binding
+                .as_ref()
+                .and_then(|it| self.connected.get(it));
+            matches!(connected, Some(Ok((provider, _))) if !provider.is_remote())
+                || !self
+                    .steering
+                    .verifier
+                    .serving_members(&active.copy)
+                    .is_empty()
         };
-        let unserved = self
+        let local = self
             .copies
-            .iter()
-            .filter(|(_, copies)| copies.iter().all(is_lost));
-        let risks = unserved.map(|(zone, _)| {
-            let message = format!("all members that answer for the zone {zone} are at this site; set `dns.listen` on one elsewhere");
-            Risk::new(RiskKind::Provider, zone.as_str(), message)
-        });
-        risks.collect()
+            .values()
+            .find(|all| !all.is_empty() && all.iter().all(is_local));
+        // A member answers for all such zones, or for none.
+        let Some(ActiveCopy { copy, .. }) = local.and_then(|it| it.first()) else {
+            return Ok(Vec::new());
+        };
+        let (verifier, zone) = (&self.steering.verifier, &copy.zone);
+        let mut serving = verifier.serving_members(copy);
+        if effort > Effort::Routine || serving.is_subset(lost) {
+            serving = verifier.find_serving_members(copy).await?;
+        }
+        let (state, message) = match serving.difference(lost).next() {
+            Some(id) => (
+                Proof::Proven,
+                format!("member {id} answers for the zones of the provider `local`"),
+            ),
+            None if serving.is_empty() => (
+                Proof::Unproven,
+                format!("no member answers for the zone {zone}; set `dns.listen`"),
+            ),
+            None => (
+                Proof::Failed,
+                format!(
+                    "all members that answer for the zone {zone} are at this site; set `dns.listen` on one elsewhere"
+                ),
+            ),
+        };
+        Ok(vec![Dependency::new(
+            DependencyKind::NameServers,
+            zone.as_str(),
+            state,
+            message,
+        )])
     }
 
-    /// What keeps the providers from making the changes. With `asks`, each gets one request.
+    /// What keeps the providers from making the changes, by their last calls. It adds the trials that would prove that they can.
     pub(super) async fn risks(
         &self,
         outcome: &Outcome,
-        asks: bool,
+        scenario: &Scenario,
+        evidence: &mut Evidence,
     ) -> Result<Vec<Risk>, SteeringError> {
         let mut changes = BTreeMap::new();
         for (kind, services) in &outcome.moves {
@@ -195,11 +246,13 @@ impl<'a> Providers<'a> {
                 )),
             }
         }
-        let each = of_bindings
-            .iter()
-            .map(|(name, changes)| self.risks_at(name, changes, asks));
-        for found in join_all(Vec::from_iter(each)).await {
-            risks.extend(found?);
+        for (name, changes) in &of_bindings {
+            let found = self.risks_at(name, changes).await?;
+            if found.iter().all(|it| it.kind != RiskKind::Provider) {
+                self.add_evidence(name, &changes[0], scenario, evidence)
+                    .await?;
+            }
+            risks.extend(found);
         }
         Ok(risks)
     }
@@ -208,7 +261,6 @@ impl<'a> Providers<'a> {
         &self,
         name: &BindingName,
         changes: &[CopyChanges<'_>],
-        asks: bool,
     ) -> Result<Vec<Risk>, SteeringError> {
         let fails = |kind, why: String| {
             Risk::new(
@@ -219,17 +271,14 @@ impl<'a> Providers<'a> {
         };
         let (provider, caps) = match &self.connected[name] {
             Ok(connected) => connected,
-            Err(error @ (SteeringError::Compiling { .. } | SteeringError::Awaited { .. })) => {
-                return Ok(vec![fails(RiskKind::Unknown, error.to_string())]);
+            // Its trial says so.
+            Err(SteeringError::Compiling { .. } | SteeringError::Awaited { .. }) => {
+                return Ok(Vec::new());
             }
             Err(error) => return Ok(vec![fails(RiskKind::Provider, error.to_string())]),
         };
         let mut risks = Vec::from_iter(quota_risk(provider, caps, changes));
-        let mut failure = if asks {
-            self.try_read(provider, &changes[0]).await
-        } else {
-            None
-        };
+        let mut failure = None;
         for CopyChanges { active, moves } in changes {
             let mut status = self.steering.reconciler.status_of_copy(active).await?;
             failure = failure.or(status.error.filter(|_| status.state == ZoneState::Failing));
@@ -254,24 +303,69 @@ impl<'a> Providers<'a> {
         Ok(risks)
     }
 
-    /// Why one of the names cannot be read now. A request that would have to wait for the quota is not sent.
-    async fn try_read(
+    async fn add_evidence(
         &self,
-        provider: &ProviderCalls,
+        name: &BindingName,
         changes: &CopyChanges<'_>,
-    ) -> Option<String> {
-        if provider.queue.pacer.quotas.wait_for_routine(1) > ANSWER_WITHIN / 3 {
-            return None;
+        scenario: &Scenario,
+        evidence: &mut Evidence,
+    ) -> Result<(), SteeringError> {
+        if matches!(&self.connected[name], Ok((provider, _)) if !provider.is_remote()) {
+            return Ok(());
         }
-        let name = self.domain(changes.moves.first()?.1.first()?);
-        let read = provider.read(&changes.active.copy.zone, name.as_ref(), None);
-        match timeout(ANSWER_WITHIN, read).await {
-            Ok(page) => page.err().map(|error| error.to_string()),
-            Err(_) => Some(format!(
-                "it does not answer within {} s",
-                ANSWER_WITHIN.as_secs()
-            )),
+        let (copy, site) = (&changes.active.copy, &scenario.site);
+        let stored = self
+            .steering
+            .connections
+            .binding_at(copy, Stale)
+            .await?
+            .stored;
+        let (binding, book) = (&stored.document, address_book(self.snapshot));
+        let hosts = binding.hosts.iter().map(ToString::to_string);
+        let mut hosts = hosts.chain(binding.access.proxy.iter().map(|it| it.url.to_string()));
+        if matches!(scenario.change, SiteChange::Loss | SiteChange::Evacuation)
+            && let Some(host) = hosts.find(|it| book.contradiction("", it, site).is_some())
+        {
+            let message = format!(
+                "the provider {name} is reached through {host}, which is at {site}: run it elsewhere"
+            );
+            evidence.decided.push(Dependency::new(
+                DependencyKind::Provider,
+                name.as_str(),
+                Proof::Failed,
+                message,
+            ));
+            return Ok(());
         }
+        let servers = &binding.verify.servers;
+        let is_lost = |it: &String| book.contradiction("", it, site).is_some();
+        if scenario.change == SiteChange::Loss && !servers.is_empty() && servers.iter().all(is_lost)
+        {
+            let message =
+                format!("all name servers of the provider {name} are at {site}: run one elsewhere");
+            evidence.decided.push(Dependency::new(
+                DependencyKind::NameServers,
+                name.as_str(),
+                Proof::Failed,
+                message,
+            ));
+        }
+        let mut services = changes.moves.iter().flat_map(|it| it.1);
+        evidence
+            .needs
+            .extend(services.find_map(|it| self.domain(it)).map(|domain| Need {
+                kind: DependencyKind::Provider,
+                subject: name.to_string(),
+                claim:
+                    "its plugin is ready, and it accepts the member and the credentials".to_owned(),
+                trial: Trial::Provider {
+                    binding: name.to_string(),
+                    revision: stored.modified.0,
+                    zone: copy.zone.to_string(),
+                    name: domain.to_string(),
+                },
+            }));
+        Ok(())
     }
 }
 

@@ -14,7 +14,7 @@ use portolan_health::{Check, DetectOptions, Detector, ProbeFailure, Probed};
 use portolan_lines::targets::Target;
 use portolan_lines::{Advice, ClusterTarget, record_key};
 use portolan_site_model::{
-    DataForecast, QuorumForecast, Scenario, Services, SiteChange, SitesError, Traffic as _,
+    DataForecast, Effort, QuorumForecast, Scenario, Services, SiteChange, SitesError, Traffic as _,
     TrafficForecast,
 };
 use portolan_steering::{
@@ -253,7 +253,7 @@ impl Rig {
                 &scenario(site, change),
                 &whole_group(),
                 &DataForecast::default(),
-                true,
+                Effort::Full,
             )
             .await
             .unwrap()

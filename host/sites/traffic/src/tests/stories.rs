@@ -6,7 +6,8 @@ use portolan_lines::SiteState;
 use portolan_site_model::Services::{Following, Independent};
 use portolan_site_model::SiteChange::{Drain, Evacuation, Loss, Return};
 use portolan_site_model::{
-    DataForecast, DataSites, MasterMove, QuorumForecast, Scenario, Traffic as _, TrafficForecast,
+    DataForecast, DataSites, Dependency, Effort, MasterMove, Proof, QuorumForecast, Scenario,
+    Traffic as _, TrafficForecast, Trial,
 };
 use portolan_types::TroubleKind;
 use serde_json::{Value, json};
@@ -43,13 +44,16 @@ fn told(forecast: &TrafficForecast) -> Vec<String> {
             it.to.join("+")
         )
     });
+    let decided = forecast
+        .evidence
+        .decided
+        .iter()
+        .filter_map(Dependency::risk);
+    let risks = decided
+        .filter(|it| it.kind != portolan_site_model::RiskKind::Unknown)
+        .chain(forecast.risks.clone());
     lines
-        .chain(
-            forecast
-                .risks
-                .iter()
-                .map(|it| format!("{} {}", it.kind, it.subject)),
-        )
+        .chain(risks.map(|it| format!("{} {}", it.kind, it.subject)))
         .collect()
 }
 
@@ -195,7 +199,7 @@ async fn a_forecast_knows_nodes_survivors_name_servers_and_credentials() {
     let loss = async |quorum: &QuorumForecast, data: &DataForecast| {
         told(
             &rig.traffic
-                .forecast(&scenario("a", Loss), quorum, data, false)
+                .forecast(&scenario("a", Loss), quorum, data, Effort::Routine)
                 .await
                 .unwrap(),
         )
@@ -232,14 +236,43 @@ async fn a_forecast_knows_nodes_survivors_name_servers_and_credentials() {
         ["db default to b", "pay+www default to b"]
     );
 
+    let [binding, zone, name] = ["main", "example.com", "www.example.com"].map(str::to_owned);
+    let trial = Trial::Provider {
+        binding,
+        revision: 0,
+        zone,
+        name,
+    };
+    let tried = async || rig.traffic.try_out(&[&trial], Effort::Full).await[0].state;
+    let before = rig.twin.all();
+    assert_eq!((tried().await, rig.twin.all()), (Proof::Proven, before));
     rig.twin
         .set_outage(ProviderError::Auth("expired".to_owned()));
-    assert_eq!(
-        told(&rig.forecast("b", Loss).await),
-        ["pay+www CT to a", "provider main"]
-    );
+    assert_eq!(tried().await, Proof::Failed);
+    assert_eq!(told(&rig.forecast("b", Loss).await)[0], "pay+www CT to a");
     rig.twin.set_caps(|caps| caps.features.lines = false);
     assert!(told(&rig.forecast("b", Loss).await).is_empty());
+}
+
+#[tokio::test]
+async fn a_line_that_has_left_before_the_plan_must_have_left_at_the_provider_too() {
+    let rig = Rig::start(sites(), vec![service("www", json!({}))]).await;
+    rig.twin
+        .refuse_set(&key("www A"), ProviderError::Transient("busy".to_owned()));
+    let catalogue = &rig.steering.catalogue;
+    catalogue
+        .services
+        .patch("www", json!({"primary": "b"}), None)
+        .await
+        .unwrap();
+    let leave = scenario("a", Drain);
+    rig.move_lines(&leave).await;
+    let error = rig
+        .traffic
+        .verify(&leave, Independent, true)
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("www.example.com"), "{error}");
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use portolan_engine::{EngineKind, NodeError, NodeId, Peer, Probe, SHORTEST_WRITE
 use super::{RoundInputs, RoundPlan, deposed, objection};
 use crate::control::health::DataReading;
 use crate::events::{EventKind, NewEvent, writes_lost};
-use crate::model::Node;
+use crate::model::{Node, Shortfall};
 use crate::probed::ProbedShard;
 
 /// Clusters up to this size have no safe mode: a percentage of so few nodes says nothing.
@@ -92,7 +92,9 @@ fn replace_absent(
     let among = |is_fit: &dyn Fn(&Node) -> bool| {
         candidate_among(shard, &evidence.views, known.map(|it| it.written), is_fit)
     };
-    let (replica, probe) = among(&|it| !inputs.is_unfit(shard, it))
+    // One that has failed in an earlier outage may have writes that no other has.
+    let has_failed = |it: &Node| health.has_failed_to_replace(&it.id, &master.id);
+    let (replica, probe) = among(&|it| !evidence.blockers.contains_key(&it.id) && !has_failed(it))
         .or_else(|_| among(&|it| !evidence.blockers.contains_key(&it.id)))
         .map_err(|reason| evidence.blockers.values().next().cloned().unwrap_or(reason))?;
     let sequence = probe.sequence;
@@ -136,7 +138,17 @@ fn replace_absent(
             replica.addr
         ));
     }
-    let (given_up, lost) = given_up(cluster.engine, index, had, sequence);
+    let (mut given_up, mut lost) = given_up(cluster.engine, index, had, sequence);
+    let may_get_more = inputs.keeps_shortfalls && probe.is_linked && probe.lineage.is_some();
+    let shortfall = lost.take_if(|_| may_get_more).and(had);
+    if shortfall.is_some() {
+        given_up = format!("; {lag} {unit} have not reached it yet (sequence {sequence})");
+    }
+    plan.cluster.shards[index].shortfall = shortfall.map(|had| Shortfall {
+        of: master.id.clone(),
+        had,
+        got: sequence,
+    });
     let text = format!(
         "{} takes over shard {index} from {}, which {} of {} voters cannot reach{given_up}",
         replica.addr, master.addr, votes.down, votes.voters
@@ -151,13 +163,7 @@ fn replace_absent(
 /// site if no node there answers: the voters decide whether that site is lost.
 fn unexplained_outages(inputs: &RoundInputs<'_>, master: &Node) -> (usize, usize) {
     let nodes = || inputs.cluster.nodes().map(|(_, node)| node);
-    let is_beside = |node: &Node| {
-        master
-            .placement
-            .site
-            .as_ref()
-            .is_some_and(|site| node.is_at(site))
-    };
+    let is_beside = |node: &Node| master.site().is_some_and(|site| node.is_at(site));
     let is_site_lost = nodes().all(|node| !is_beside(node) || inputs.health.misses(&node.id) > 0);
     let counted = || nodes().filter(|node| !(node.is_drained || is_site_lost && is_beside(node)));
     (

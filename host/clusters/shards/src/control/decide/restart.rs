@@ -144,6 +144,14 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         plan.events
             .push(writes_lost(shard.index, &loss.amount(), &loss.reason));
     }
+    if most.is_none() && known.is_some() && !is_accepted {
+        // Nobody can count what it has lost of its last instant, so its operator has to know that there was one.
+        let text = format!(
+            "{}, the master of shard {}, was restarted; it has all that was seen there",
+            master.addr, shard.index
+        );
+        plan.events.push((EventKind::NodeUp, text));
+    }
     let Some((count, unit)) = most.filter(|_| !is_accepted) else {
         return;
     };

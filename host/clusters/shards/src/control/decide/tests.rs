@@ -90,6 +90,7 @@ impl Leader {
             health: &self.health,
             options: &self.options,
             is_upgraded: true,
+            keeps_shortfalls: true,
             compares: false,
             differing: &[],
         });
@@ -164,7 +165,33 @@ fn a_replica_is_held_until_its_master_is_back_with_all_data() {
     assert_eq!(repairs(&ended), [(2, Repair::Hold)]);
     let back = leader.round(&[master("second", 103), held(100)]);
     assert_eq!(repairs(&back), [(2, Repair::Release)]);
-    assert_eq!((leader.master(), back.events), (1, vec![]));
+    assert_eq!(leader.master(), 1);
+    assert_eq!(kinds(&back.events), [EventKind::NodeUp]);
+}
+
+#[test]
+fn what_a_linked_successor_lacks_is_counted_when_it_has_taken_over() {
+    let with_history = |seen: ProbeResult, parent| {
+        let lineage = Lineage {
+            id: "new".into(),
+            parent,
+            keys: 0,
+            expiring: 0,
+            is_logged: false,
+            log_bytes: None,
+            unsaved: 0,
+        };
+        with(seen, |it| it.lineage = Some(lineage))
+    };
+    let mut leader = Leader::of(1);
+    leader.round(&[master("first", 500), replica(true, 100)]);
+    let chosen = leader.rounds(3, &[gone(), with_history(replica(true, 100), None)]);
+    assert_eq!(kinds(&chosen.events), [EventKind::Failover]);
+    let forked = Some(("old".to_owned(), 300));
+    let events = leader
+        .round(&[gone(), with_history(master("replica", 320), forked)])
+        .events;
+    assert!(events[0].1.contains("at least 200 "), "{events:?}");
 }
 
 #[test]

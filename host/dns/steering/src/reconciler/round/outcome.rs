@@ -1,6 +1,7 @@
 //! The results of a round's changes: remembers, logs and stores them.
 
 use std::collections::BTreeSet;
+use std::collections::HashSet;
 
 use portolan_consensus::Feature;
 use portolan_consensus::documents::until_settled;
@@ -113,6 +114,14 @@ impl Round<'_> {
         for (action, result) in results {
             ownership::learn(&mut index.owned, action, result, at_ms);
         }
+        let steered =
+            HashSet::<&DomainName>::from_iter(survey.services.iter().map(|(name, _)| name));
+        for (Action { key, before, .. }, _) in results.iter().filter(|it| is_made(&it.1)) {
+            let before = before.as_ref().map(|set| &set.data);
+            applied
+                .former_answers
+                .add(key, before, at_ms, steered.contains(&key.name));
+        }
         let newest = results
             .iter()
             .rev()
@@ -141,6 +150,7 @@ impl Round<'_> {
         }
         let commit_with_history = || async {
             let add = |history: &mut History| {
+                history.former_answers.merge(&applied.former_answers);
                 for entry in &applied.entries {
                     history.push(entry.clone());
                 }

@@ -1,0 +1,264 @@
+//! In what a replica would serve clients otherwise than its master does. Pure.
+
+use std::collections::{BTreeMap, HashSet};
+
+use super::Profile;
+use super::harmless::is_harmless;
+
+/// Data that fills more of the successor's limit leaves no room for the buffers of its clients and replicas.
+const FULL_PERCENT: u64 = 90;
+/// Settings whose values are words, and no secrets.
+const WORDS: [&str; 3] = ["maxmemory-policy", "appendfsync", "notify-keyspace-events"];
+
+/// Something in which a replica is not its master's equal.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Difference {
+    /// What an operator accepts it by: the name of a setting, `users`, `modules`, `commands`, `version` or `settings`.
+    pub name: String,
+    /// As the end of a sentence about the replica. It has no secret.
+    pub text: String,
+    /// How bad it is.
+    pub severity: Severity,
+}
+
+/// How bad a difference is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// One of the two nodes does not show it.
+    Unknown,
+    /// Clients may notice it.
+    Differs,
+    /// As a master, the replica would evict data or refuse writes. Nobody can accept that.
+    NoRoom,
+}
+
+impl Difference {
+    fn new(severity: Severity, name: &str, text: String) -> Self {
+        Self {
+            name: name.to_owned(),
+            text,
+            severity,
+        }
+    }
+
+    fn of(name: &str, text: String) -> Self {
+        Self::new(Severity::Differs, name, text)
+    }
+}
+
+impl Profile {
+    /// All differences from its master that are not known to be harmless, the worst first.
+    pub fn differences_from(&self, master: &Self) -> Vec<Difference> {
+        let mut found = Vec::from_iter(self.lack_of_room(master));
+        if self.version != master.version {
+            let text = format!("runs {}, and its master {}", self.version, master.version);
+            found.push(Difference::of("version", text));
+        }
+        if self.is_paused {
+            let text = "is paused: send it CLIENT UNPAUSE".to_owned();
+            found.push(Difference::of("pause", text));
+        }
+        let hidden = |name: &str, right: &str| {
+            let text = format!("cannot be compared in its {name}: allow `{right}` at both nodes");
+            Vec::from([Difference::new(Severity::Unknown, name, text)])
+        };
+        let parts = [
+            both(&self.settings, &master.settings, settings)
+                .unwrap_or_else(|| hidden("settings", "+config|get")),
+            both(&self.users, &master.users, users).unwrap_or_else(|| hidden("users", "+acl|list")),
+            both(&self.modules, &master.modules, modules)
+                .unwrap_or_else(|| hidden("modules", "+module|list")),
+            // Another release has other commands anyway.
+            both(&self.commands, &master.commands, |ours, theirs| {
+                match self.version == master.version {
+                    true => commands(ours, theirs),
+                    false => vec![],
+                }
+            })
+            .unwrap_or_else(|| hidden("commands", "+command")),
+        ];
+        found.extend(parts.concat());
+        found.sort_by_key(|it| std::cmp::Reverse(it.severity));
+        found
+    }
+
+    /// A replica ignores its limit until it becomes a master. A cache that is as full as its master's is no news.
+    fn lack_of_room(&self, master: &Self) -> Option<Difference> {
+        let needed = self.room.used.max(master.room.used);
+        let is_lower = |limit: &u64| master.room.limit.is_none_or(|it| *limit < it);
+        let is_full = |limit: &u64| needed > limit / 100 * FULL_PERCENT;
+        let limit = self.room.limit.filter(is_lower).filter(is_full);
+        let room = limit.or(self.room.machine.filter(|it| needed > *it))?;
+        let text = format!(
+            "has room for {room} bytes and needs {needed}, so as a master it would evict keys or refuse writes: give it \
+             as much room as its master has"
+        );
+        Some(Difference::new(Severity::NoRoom, "room", text))
+    }
+}
+
+fn both<T>(
+    ours: &Option<T>,
+    theirs: &Option<T>,
+    compare: impl Fn(&T, &T) -> Vec<Difference>,
+) -> Option<Vec<Difference>> {
+    Some(compare(ours.as_ref()?, theirs.as_ref()?))
+}
+
+type Named = BTreeMap<String, String>;
+
+/// A setting that only one of them has comes with its release or a module.
+fn settings(ours: &Named, master: &Named) -> Vec<Difference> {
+    let is_alias =
+        |name: &str| name.contains("slave") && ours.contains_key(&name.replace("slave", "replica"));
+    let differing = ours.iter().filter_map(|(name, value)| {
+        let theirs = master.get(name).filter(|it| *it != value)?;
+        if is_alias(name) || is_harmless(name, theirs, value) {
+            return None;
+        }
+        let text = match [value, theirs].iter().all(|it| can_be_shown(name, it)) {
+            true => format!("has `{name} {value}`, and its master `{name} {theirs}`"),
+            false => format!("has another `{name}` than its master"),
+        };
+        Some(Difference::of(name, text))
+    });
+    differing.collect()
+}
+
+/// Modules bring settings of their own, so any text may be a secret.
+fn can_be_shown(name: &str, value: &str) -> bool {
+    let is_secret = ["pass", "auth", "secret", "token", "seed", "."]
+        .iter()
+        .any(|it| name.contains(it));
+    WORDS.contains(&name)
+        || matches!(value, "yes" | "no")
+        || !is_secret && value.parse::<i64>().is_ok()
+}
+
+/// The names that the master has, and that the replica lacks or has otherwise.
+fn unlike(ours: &Named, master: &Named) -> Option<String> {
+    let unlike = master
+        .iter()
+        .filter(|(name, it)| ours.get(*name) != Some(it));
+    listed(unlike.map(|(name, _)| name.as_str()))
+}
+
+fn listed<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
+    Some(Vec::from_iter(names.take(10)).join(", ")).filter(|it| !it.is_empty())
+}
+
+fn users(ours: &Named, master: &Named) -> Vec<Difference> {
+    let text = |names| {
+        format!("lacks users of its master, or gives them other passwords or rights: {names}")
+    };
+    Vec::from_iter(unlike(ours, master).map(|names| Difference::of("users", text(names))))
+}
+
+fn modules(ours: &Named, master: &Named) -> Vec<Difference> {
+    let text = |names| format!("lacks modules of its master, or has other versions: {names}");
+    Vec::from_iter(unlike(ours, master).map(|names| Difference::of("modules", text(names))))
+}
+
+fn commands(ours: &str, master: &str) -> Vec<Difference> {
+    if ours == master {
+        return vec![];
+    }
+    let ours = HashSet::<&str>::from_iter(ours.split(' '));
+    let lacking = listed(master.split(' ').filter(|it| !ours.contains(it)));
+    let text = |names| format!("lacks commands of its master: {names}");
+    Vec::from_iter(lacking.map(|names| Difference::of("commands", text(names))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Room;
+    use super::*;
+
+    fn with(settings: &[(&str, &str)]) -> Profile {
+        let settings = settings
+            .iter()
+            .map(|(name, value)| (name.to_string(), value.to_string()));
+        Profile {
+            settings: Some(settings.collect()),
+            users: Some(Named::new()),
+            modules: Some(Named::new()),
+            commands: Some("get set".into()),
+            ..Profile::default()
+        }
+    }
+
+    fn differs(name: &str, master: &str, successor: &str) -> Option<String> {
+        let mut found = with(&[(name, successor)]).differences_from(&with(&[(name, master)]));
+        found.pop().map(|it| it.text)
+    }
+
+    #[test]
+    fn a_setting_must_be_equal_unless_it_is_known_to_be_harmless() {
+        for (name, master, successor, is_reported) in [
+            ("a-setting-of-next-year", "1", "2", true),
+            ("port", "1", "2", false),
+            ("maxmemory", "0", "100", true),
+            ("maxmemory", "100", "0", false),
+            ("maxclients", "100", "99", true),
+            ("maxclients", "100", "101", false),
+            ("cluster-announce-ip", "", "192.0.2.1", true),
+            ("cluster-announce-ip", "192.0.2.2", "192.0.2.1", false),
+            ("appendonly", "yes", "no", true),
+            ("appendonly", "no", "yes", false),
+            ("rocksdb.write_options.disable_wal", "no", "yes", true),
+        ] {
+            assert_eq!(
+                differs(name, master, successor).is_some(),
+                is_reported,
+                "{name} {successor}"
+            );
+        }
+    }
+
+    #[test]
+    fn no_difference_shows_a_secret() {
+        for (name, secret) in [
+            ("requirepass", "123456"),
+            ("search.login", "123456"),
+            ("unknown", "hunter2"),
+        ] {
+            let text = differs(name, secret, "7").unwrap();
+            assert!(!text.contains(secret), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_a_lower_limit_that_the_data_fills_loses_it() {
+        let node = |used, limit| Profile {
+            room: Room {
+                used,
+                limit,
+                machine: None,
+            },
+            ..with(&[])
+        };
+        let lacks = |master, successor| {
+            node(1_000, successor)
+                .lack_of_room(&node(1_000, master))
+                .is_some()
+        };
+        assert!(lacks(None, Some(500)) && lacks(Some(9_000), Some(1_000)));
+        assert!(
+            !lacks(Some(1_000), Some(1_000))
+                && !lacks(None, Some(2_000))
+                && !lacks(Some(1_000), None)
+        );
+    }
+
+    #[test]
+    fn what_a_node_does_not_show_is_not_taken_to_be_equal() {
+        let silent = Profile {
+            users: None,
+            ..with(&[])
+        };
+        assert_eq!(
+            silent.differences_from(&with(&[]))[0].severity,
+            Severity::Unknown
+        );
+    }
+}

@@ -1,0 +1,69 @@
+//! The differences in settings that clients do not notice after a failover. A setting that is not listed here must be equal.
+
+/// A `*` at either end of a name stands for any text.
+type Names = &'static [&'static str];
+
+/// What belongs to one machine.
+#[rustfmt::skip]
+const PLACE: Names = &[
+    "bind", "bind-source-addr", "port", "cluster-port", "unixsocket*", "socket-*", "rdma-*", "mptcp", "*dir",
+    "*filename", "appenddirname", "*-file", "*-file-pass", "aclfile", "pidfile", "db-name", "daemonize", "supervised",
+    "availability-zone", "cluster-announce-human-nodename", "*cpulist", "oom-score-*", "disable-thp", "ignore-warnings",
+];
+/// What only its operator sees.
+#[rustfmt::skip]
+const DIAGNOSTICS: Names = &[
+    "log*", "syslog-*", "slowlog-*", "commandlog-*", "latency-*", "crash-*", "profiling-*", "histogram-*",
+    "*-log-max-len", "acllog-max-len", "always-show-logo", "*proc-title*", "hide-user-data-from-log",
+    "cluster-slot-stats-enabled", "key-memory-histograms", "enable-debug-command", "enable-module-command",
+    "enable-protected-configs",
+];
+/// What trades speed for memory or disk.
+#[rustfmt::skip]
+const TUNING: Names = &[
+    "*hz", "io-threads*", "workers", "active*", "lazyfree-*", "jemalloc-*", "tcp-*", "max-new-*", "prefetch-*", "lookahead",
+    "*-listpack-entries", "*-listpack-value", "*-listpack-size", "*-ziplist-entries", "*-ziplist-value", "*-ziplist-size",
+    "set-max-intset-entries", "list-compress-depth", "stream-node-*", "hll-sparse-max-bytes", "lfu-*", "maxmemory-samples",
+    "maxmemory-eviction-tenacity", "auto-aof-rewrite-*", "*-incremental-fsync", "rdbcompression", "rdbchecksum",
+    "tls-session-*", "*-cron", "compaction-*", "force-compact-*", "max-backup-*", "purge-backup-*", "max-io-mb",
+    "rocksdb.block_*", "rocksdb.max_*", "rocksdb.level*", "rocksdb.compression*", "*_cache_size", "*_buffer_size",
+];
+/// What matters only to a replica or to a migration, follows the role, or is part of the forecast of the failover itself.
+#[rustfmt::skip]
+const ROLE: Names = &[
+    "replicaof", "slaveof", "masterauth", "masteruser", "primaryauth", "primaryuser", "repl-backlog-*", "repl-diskless-*",
+    "repl-ping-*", "repl-disable-tcp-nodelay", "replica-announce*", "slave-announce*", "*-priority", "*-lazy-flush",
+    "*-serve-stale-data", "*-no-failover", "min-replicas-*", "min-slaves-*", "cluster-allow-replica-migration",
+    "migrate-*", "persist-cluster-nodes-enabled",
+];
+/// Each node has a value of its own, or none has one.
+const OWN: Names = &["cluster-announce-*", "tls-port", "save"];
+/// Limits, of which a higher one does no harm. 0 is no limit.
+#[rustfmt::skip]
+const LIMITS: Names = &[
+    "maxmemory", "max-db-size", "maxclients", "databases", "cluster-databases", "proto-max-bulk-len",
+    "client-query-buffer-limit", "timeout",
+];
+
+fn is_among(names: Names, name: &str) -> bool {
+    names
+        .iter()
+        .any(|it| match (it.strip_prefix('*'), it.strip_suffix('*')) {
+            (Some(_), Some(_)) => name.contains(it.trim_matches('*')),
+            (Some(end), None) => name.ends_with(end),
+            (None, Some(start)) => name.starts_with(start),
+            (None, None) => name == *it,
+        })
+}
+
+/// Whether it does no harm that a master has one value, and its successor another.
+pub(super) fn is_harmless(name: &str, master: &str, successor: &str) -> bool {
+    let is_unset = |value| matches!(value, "" | "0");
+    let limit = |value: &str| value.parse::<u64>().ok().map(|it| it.wrapping_sub(1));
+    [PLACE, DIAGNOSTICS, TUNING, ROLE]
+        .into_iter()
+        .any(|it| is_among(it, name))
+        || is_among(OWN, name) && is_unset(master) == is_unset(successor)
+        || is_among(LIMITS, name) && limit(master).is_some_and(|it| Some(it) <= limit(successor))
+        || (name, successor) == ("appendonly", "yes")
+}

@@ -1,0 +1,77 @@
+//! What a recovery needs of the members themselves: a quorum, a Sentinel port, and the calls of hooks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portolan_consensus::documents::Stored;
+use portolan_site_model::{
+    AddressBook, Dependency, DependencyKind, Hook, Need, Phase, Proof, QuorumForecast, Scenario,
+    SiteChange, Trial,
+};
+use portolan_types::MemberId;
+
+/// The leader hears them all, which does not show that they hear one another.
+pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
+    rest.left.iter().filter(|_| rest.is_kept).map(|id| Need {
+        kind: DependencyKind::Quorum,
+        subject: format!("member {id}"),
+        claim: "all voters that are left reach it".to_owned(),
+        trial: Trial::Member(*id),
+    })
+}
+
+/// The hooks that the plan for a scenario would call. That for a loss is the site's evacuation.
+pub(crate) fn hooks(
+    all: &[Stored<Hook>],
+    scenario: &Scenario,
+    phases: Option<&BTreeSet<Phase>>,
+) -> Vec<Need> {
+    let has_phase = |phase| match scenario.change {
+        _ if phase == Phase::Verify => true,
+        SiteChange::Drain => phase == Phase::Traffic,
+        SiteChange::Return => phases.is_none_or(|it| it.contains(&phase)),
+        SiteChange::Loss | SiteChange::Evacuation => true,
+    };
+    let called = all.iter().filter(|Stored { document: it, .. }| {
+        it.call.is_some()
+            && has_phase(it.phase)
+            && it.runs_for(&scenario.site, scenario.change.direction())
+    });
+    let needs = called.map(|it| Need {
+        kind: DependencyKind::Hook,
+        subject: it.document.name.clone(),
+        claim: "its server takes connections".to_owned(),
+        trial: Trial::Hook {
+            name: it.document.name.clone(),
+            revision: it.modified.0,
+        },
+    });
+    needs.collect()
+}
+
+/// Whether clients of replica sets can still ask for their masters. None if no member has a Sentinel port. `ports` lacks
+/// the members that have not answered.
+pub(crate) fn discovery(
+    ports: &BTreeMap<MemberId, Option<String>>,
+    lost: &BTreeSet<MemberId>,
+    (book, site): (&AddressBook, &str),
+) -> Option<Dependency> {
+    let open = Vec::from_iter(ports.iter().filter_map(|(id, it)| Some((id, it.as_ref()?))));
+    let is_left =
+        |id, address| !lost.contains(id) && book.contradiction("", address, site).is_none();
+    let (state, message) = match open.iter().find(|(id, address)| is_left(id, address)) {
+        Some((id, address)) => (Proof::Proven, format!("member {id} answers at {address}")),
+        None if open.is_empty() => return None,
+        None => (
+            Proof::Failed,
+            format!(
+                "only members at {site} have it, so clients would find no master: set `sentinel.listen` on one elsewhere"
+            ),
+        ),
+    };
+    Some(Dependency::new(
+        DependencyKind::Discovery,
+        "Sentinel port",
+        state,
+        message,
+    ))
+}

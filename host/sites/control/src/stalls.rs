@@ -1,0 +1,132 @@
+//! Every voter watches the writes of the shards that a plan moves, so that what it has seen outlasts the leader.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_consensus::Consistency::Stale;
+use portolan_site_model::{Plan, SitesError, Stall, StepKind};
+use portolan_types::now_ms;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use crate::quorum::members_at;
+use crate::sites::Sites;
+
+/// The question is empty.
+pub(crate) const TOPIC: &str = "sites.stalls";
+const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+
+/// What one member has seen of a plan.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Watched {
+    plan: u64,
+    /// Whether it has watched since before anything was moved.
+    is_whole: bool,
+    longest: Option<Stall>,
+}
+
+pub(crate) type OwnWatch = watch::Sender<Watched>;
+
+/// Runs until it is dropped.
+pub(crate) async fn watch(sites: &Sites) {
+    let mut changes = sites.store.watch();
+    loop {
+        let Ok(Some(plan)) = moving(sites).await else {
+            changes.changed().await;
+            continue;
+        };
+        let mut steps = plan
+            .steps
+            .iter()
+            .filter(|it| it.kind == StepKind::MoveMasters);
+        let began_ms = steps.find_map(|it| it.started_ms);
+        sites.watched.send_replace(Watched {
+            plan: plan.id,
+            is_whole: began_ms.is_none_or(|it| now_ms() < it + 1_000),
+            longest: None,
+        });
+        let note = |stall: Stall| {
+            sites.watched.send_modify(|it| {
+                it.longest = it
+                    .longest
+                    .take()
+                    .into_iter()
+                    .chain([stall])
+                    .max_by_key(|it| it.duration_ms);
+            });
+        };
+        let ends = async {
+            while !moving(sites)
+                .await
+                .is_ok_and(|it| it.is_none_or(|it| it.id != plan.id))
+            {
+                changes.changed().await;
+            }
+        };
+        let watches = async {
+            sites
+                .forecaster
+                .data
+                .watch_writes(&plan.scenario, &note)
+                .await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            () = ends => {}
+            () = watches => {}
+        }
+    }
+}
+
+/// The open plan, if it moves masters and this member votes.
+async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
+    let (store, member) = (&sites.store, &sites.store.member);
+    let open = store.state(Stale).await?.1.open_plan;
+    let plan = store
+        .plan_if(open.filter(|_| member.voters().contains(&member.id())))
+        .await?;
+    Ok(plan.filter(|it| it.steps.iter().any(|it| it.kind == StepKind::MoveMasters)))
+}
+
+/// The longest stall so far, and whether a member has watched all the time.
+///
+/// A member that is cut off from a node sees a stall that clients may not have, so the shortest of the whole accounts
+/// counts. One at the site may be cut off together with the old masters, and counts only if there is no other.
+pub(crate) async fn longest(
+    sites: &Sites,
+    plan: &Plan,
+) -> Result<(Option<Stall>, bool), SitesError> {
+    let member = &sites.store.member;
+    let at_site = members_at(
+        &sites.forecaster.traffic.sites().await?,
+        &plan.scenario.site,
+    );
+    let mut voters = member.voters();
+    if voters.iter().any(|id| !at_site.contains(id)) {
+        voters.retain(|id| !at_site.contains(id));
+    }
+    let asked = voters.into_iter().map(|id| async move {
+        if id == member.id() {
+            return Some(sites.watched.borrow().clone());
+        }
+        let answer = member.ask(id, TOPIC, Vec::new(), ANSWER_WITHIN).await;
+        serde_json::from_slice::<Watched>(&answer.ok()?).ok()
+    });
+    let accounts = join_all(asked)
+        .await
+        .into_iter()
+        .flatten()
+        .filter(|it| it.plan == plan.id);
+    let (whole, parts): (Vec<_>, Vec<_>) = accounts.partition(|it| it.is_whole);
+    let duration = |it: &Watched| it.longest.as_ref().map(|it| it.duration_ms);
+    Ok(match whole.into_iter().min_by_key(duration) {
+        Some(account) => (account.longest, true),
+        None => (
+            parts
+                .into_iter()
+                .max_by_key(duration)
+                .and_then(|it| it.longest),
+            false,
+        ),
+    })
+}

@@ -1,0 +1,268 @@
+//! Carries out the trials that a forecast needs, on this member and on others.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_consensus::Consistency::{Linearizable, Stale};
+use portolan_site_model::{Data, Dependency, Effort, Finding, Hook, Need, Proof, Traffic, Trial};
+use portolan_types::{MemberId, now_ms};
+use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use crate::caller::HookCaller;
+use crate::catalogue::{Credentials, Entry as _};
+use crate::progress::millis;
+use crate::store::SiteStore;
+
+pub(crate) const TOPIC: &str = "sites.trials";
+/// The question is empty.
+pub(crate) const PING: &str = "sites.ping";
+/// Longer than any trial takes.
+const ANSWER_WITHIN: Duration = Duration::from_secs(9);
+const PING_WITHIN: Duration = Duration::from_secs(2);
+/// How long the trial of a provider or a hook is not repeated: if it was asked for, if it has failed, and otherwise.
+const REUSED: [Duration; 3] = [
+    Duration::from_secs(2),
+    Duration::from_secs(15),
+    Duration::from_secs(600),
+];
+
+#[derive(Serialize, Deserialize)]
+struct Question {
+    trials: Vec<Trial>,
+    effort: Effort,
+}
+
+/// A member's answer.
+#[derive(Default, Serialize, Deserialize)]
+struct Testimony {
+    /// In the order of the trials.
+    findings: Vec<Finding>,
+    sentinel_port: Option<String>,
+}
+
+/// What the members have said.
+pub(crate) struct Hearing {
+    pub(crate) dependencies: Vec<Dependency>,
+    /// The address of each member's Sentinel port, if it has one. Those that have not answered are missing.
+    pub(crate) sentinel_ports: BTreeMap<MemberId, Option<String>>,
+}
+
+/// A trial that has bothered a server of somebody else's.
+struct Remembered {
+    at: Instant,
+    effort: Effort,
+    finding: Finding,
+}
+
+/// This member, as one that tries things.
+pub(crate) struct Witness {
+    pub(crate) store: SiteStore,
+    pub(crate) traffic: Arc<dyn Traffic>,
+    pub(crate) data: Arc<dyn Data>,
+    pub(crate) caller: HookCaller,
+    pub(crate) sentinel_port: Option<String>,
+    pub(crate) remembered: Memory,
+}
+
+/// Locked while such trials run, so that many questions at once cost one.
+#[derive(Default)]
+pub(crate) struct Memory(Mutex<HashMap<Trial, Remembered>>);
+
+impl Witness {
+    /// Has each of the `survivors` try all needs, but for those that this member's trial settles. The `others` only say
+    /// where their Sentinel port is.
+    pub(crate) async fn hear(
+        &self,
+        needs: Vec<Need>,
+        survivors: &BTreeSet<MemberId>,
+        others: &BTreeSet<MemberId>,
+        effort: Effort,
+    ) -> Hearing {
+        let own_id = self.store.member.id();
+        let is_asked = |id: MemberId, trial: &Trial| match trial {
+            _ if trial.is_for_leader() => id == own_id,
+            _ => survivors.contains(&id),
+        };
+        let asked = BTreeSet::from_iter(survivors.union(others).copied().chain([own_id]));
+        let heard = asked.into_iter().map(|id| {
+            let trials = needs
+                .iter()
+                .map(|it| &it.trial)
+                .filter(|it| is_asked(id, it));
+            let question = Question {
+                trials: trials.cloned().collect(),
+                effort,
+            };
+            async move { (id, self.ask(id, question).await) }
+        });
+        let heard = join_all(Vec::from_iter(heard)).await;
+        let silent = |id| Finding::untried(format!("member {id} has not said whether it can"));
+        let mut each = Vec::from_iter(
+            heard
+                .iter()
+                .map(|(id, it)| (*id, it.iter().flat_map(|it| &it.findings), silent(id))),
+        );
+        let (now_ms, mut dependencies) = (now_ms(), Vec::with_capacity(needs.len()));
+        for need in needs {
+            let asked = each.iter_mut().filter(|it| is_asked(it.0, &need.trial));
+            let findings = Vec::from_iter(
+                asked.map(|(id, all, silent)| (*id, all.next().unwrap_or(&*silent))),
+            );
+            dependencies.push(need.judge(findings.into_iter(), now_ms));
+        }
+        let ports = heard
+            .iter()
+            .filter_map(|(id, it)| Some((*id, it.as_ref()?.sentinel_port.clone())));
+        Hearing {
+            dependencies,
+            sentinel_ports: ports.collect(),
+        }
+    }
+
+    async fn ask(&self, id: MemberId, question: Question) -> Option<Testimony> {
+        let member = &self.store.member;
+        if id == member.id() {
+            return Some(Box::pin(self.testify(question)).await);
+        }
+        let within = if question.trials.is_empty() {
+            PING_WITHIN
+        } else {
+            ANSWER_WITHIN
+        };
+        let answer = member.ask(id, TOPIC, serde_json::to_vec(&question).ok()?, within);
+        serde_json::from_slice(&answer.await.ok()?).ok()
+    }
+
+    /// Answers the question of another member.
+    pub(crate) async fn answer(&self, question: &[u8]) -> Vec<u8> {
+        let Ok(question) = serde_json::from_slice::<Question>(question) else {
+            return Vec::new();
+        };
+        // The trials name what the leader has just stored.
+        if !question.trials.is_empty() && self.store.member.state(Linearizable).await.is_err() {
+            return Vec::new();
+        }
+        serde_json::to_vec(&self.testify(question).await).unwrap_or_default()
+    }
+
+    async fn testify(&self, Question { trials, effort }: Question) -> Testimony {
+        let part_of = |trial: &Trial| match trial {
+            Trial::Member(_) => 0,
+            Trial::Hook { .. } | Trial::Provider { .. } => 1,
+            Trial::Check(_) | Trial::Unchecked { .. } => 2,
+            Trial::Commands { .. } | Trial::Link { .. } | Trial::Equality { .. } => 3,
+        };
+        let [members, foreign, checks, nodes] =
+            [0, 1, 2, 3].map(|part| Vec::from_iter(trials.iter().filter(|it| part_of(it) == part)));
+        let parts = tokio::join!(
+            join_all(Vec::from_iter(
+                members.iter().map(|it| self.try_one(it, effort))
+            )),
+            self.try_sparingly(&foreign, effort),
+            self.traffic.try_out(&checks, effort),
+            self.data.try_out(&nodes, effort),
+        );
+        let mut parts = <[Vec<Finding>; 4]>::from(parts).map(Vec::into_iter);
+        Testimony {
+            findings: trials
+                .iter()
+                .map_while(|it| parts[part_of(it)].next())
+                .collect(),
+            sentinel_port: self.sentinel_port.clone(),
+        }
+    }
+
+    async fn try_sparingly(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding> {
+        if trials.is_empty() {
+            return Vec::new();
+        }
+        let mut remembered = self.remembered.0.lock().await;
+        remembered.retain(|_, it| it.at.elapsed() < 2 * REUSED[2]);
+        let due = trials.iter().filter_map(|trial| {
+            let effort = effort_for(trial, effort, remembered.get(*trial))?;
+            Some(async move { (*trial, effort, self.try_one(trial, effort).await) })
+        });
+        for (trial, effort, finding) in join_all(Vec::from_iter(due)).await {
+            // Where the quota has no room for a trial, the last one stands.
+            if finding.age_ms.is_some()
+                || remembered
+                    .get(trial)
+                    .is_none_or(|it| it.finding.age_ms.is_none())
+            {
+                remembered.insert(
+                    trial.clone(),
+                    Remembered {
+                        at: Instant::now(),
+                        effort,
+                        finding,
+                    },
+                );
+            }
+        }
+        let last = trials.iter().filter_map(|it| remembered.get(*it));
+        last.map(|it| it.finding.clone().aged(millis(it.at.elapsed())))
+            .collect()
+    }
+
+    async fn try_one(&self, trial: &Trial, effort: Effort) -> Finding {
+        let member = &self.store.member;
+        let outcome = match trial {
+            Trial::Member(id) if *id == member.id() => Ok(()),
+            Trial::Member(id) => match member.ask(*id, PING, Vec::new(), PING_WITHIN).await {
+                Ok(_) => Ok(()),
+                Err(_) => Err(format!(
+                    "member {id} cannot be reached, so the two cannot elect a leader"
+                )),
+            },
+            Trial::Hook { name, .. } => match self
+                .store
+                .documents
+                .load::<Hook>(&[Hook::KEYS, name].concat(), Stale)
+                .await
+            {
+                Ok(Some(stored)) => self.try_hook(&stored.document).await,
+                _ => return Finding::untried("it has changed meanwhile: ask again"),
+            },
+            _ => return self.traffic.try_out(&[trial], effort).await.swap_remove(0),
+        };
+        outcome.map_or_else(
+            |reason| Finding::new(Proof::Failed, reason),
+            |()| Finding::proven(),
+        )
+    }
+
+    /// Why this member cannot call a hook.
+    pub(crate) async fn try_hook(&self, hook: &Hook) -> Result<(), String> {
+        let Some(call) = &hook.call else {
+            return Ok(());
+        };
+        let tried = async {
+            Credentials(self.store.clone()).of(call).await?;
+            self.caller.connect(call).await
+        };
+        tried
+            .await
+            .map_err(|error| format!("the hook {} cannot be called: {error}", hook.name))
+    }
+}
+
+/// With which effort a trial is made now; none if the `last` one will do.
+fn effort_for(trial: &Trial, asked: Effort, last: Option<&Remembered>) -> Option<Effort> {
+    let Some(last) = last else {
+        return Some(asked);
+    };
+    let (age, is_proven) = (last.at.elapsed(), last.finding.state == Proof::Proven);
+    match (trial, asked) {
+        (Trial::Hook { .. }, Effort::Afresh | Effort::Full) => Some(asked),
+        (_, Effort::Full) => {
+            (age >= REUSED[0] || last.effort < asked || !is_proven).then_some(asked)
+        }
+        _ if is_proven => (age >= REUSED[2]).then_some(asked),
+        // A read would not show that a refused write works again.
+        _ => (age >= REUSED[1]).then_some(last.effort.max(asked)),
+    }
+}

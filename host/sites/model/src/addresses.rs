@@ -1,0 +1,59 @@
+//! Which site an address belongs to.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use url::{Host, Url};
+
+use crate::evidence::{Dependency, DependencyKind, Proof};
+use crate::names::is_same_site;
+
+/// The sites that have each address.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AddressBook(BTreeMap<IpAddr, Vec<String>>);
+
+impl FromIterator<(IpAddr, String)> for AddressBook {
+    fn from_iter<T: IntoIterator<Item = (IpAddr, String)>>(all: T) -> Self {
+        let mut book = Self::default();
+        for (address, site) in all {
+            book.0.entry(address.to_canonical()).or_default().push(site);
+        }
+        book
+    }
+}
+
+impl AddressBook {
+    /// The site of an address, which may have a port or be in a URL. None for a name, and where several sites have it.
+    pub fn site_of(&self, text: &str) -> Option<&str> {
+        match self.0.get(&address_in(text)?)?.as_slice() {
+            [site] => Some(site),
+            _ => None,
+        }
+    }
+
+    /// Whether such an address is one of a site's, and of no other.
+    pub fn is_at(&self, text: &str, site: &str) -> bool {
+        self.site_of(text).is_some_and(|it| is_same_site(it, site))
+    }
+
+    /// The doubt about something that is taken to outlive a site, if it has an address of that site. Every machine has
+    /// `localhost`, so that contradicts nobody.
+    pub fn contradiction(&self, subject: &str, address: &str, site: &str) -> Option<Dependency> {
+        let is_localhost = |it: IpAddr| it == Ipv4Addr::LOCALHOST || it == Ipv6Addr::LOCALHOST;
+        (self.is_at(address, site) && !address_in(address).is_some_and(is_localhost)).then(|| {
+            let message = format!("it is taken to outlive {site}, and its address {address} is one of that site's: correct one of the two");
+            Dependency::new(DependencyKind::Placement, subject, Proof::Unproven, message)
+        })
+    }
+}
+
+fn address_in(text: &str) -> Option<IpAddr> {
+    let in_url = || match Host::parse(Url::parse(text).ok()?.host_str()?).ok()? {
+        Host::Ipv4(address) => Some(address.into()),
+        Host::Ipv6(address) => Some(address.into()),
+        Host::Domain(_) => None,
+    };
+    let with_port = text.parse::<SocketAddr>().ok().map(|it| it.ip());
+    let address: IpAddr = with_port.or_else(|| text.parse().ok()).or_else(in_url)?;
+    Some(address.to_canonical())
+}

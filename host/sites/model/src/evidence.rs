@@ -1,0 +1,346 @@
+//! What a recovery depends on, and the evidence for it.
+//!
+//! A forecast names each [`Need`] with the [`Trial`] that would prove it. Members carry the trials out, and their
+//! [`Finding`]s make a [`Dependency`] of each need. What nobody has tried is unproven.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use portolan_types::MemberId;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::forecast::{Risk, RiskKind};
+use crate::ports::ClusterName;
+
+/// Something that a recovery or a move depends on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SiteDependency")]
+pub struct Dependency {
+    /// Its kind.
+    pub kind: DependencyKind,
+    /// The shard, site, provider, record or hook.
+    pub subject: String,
+    /// Whether it holds.
+    pub state: Proof,
+    /// What was found, and what to do about it.
+    pub message: String,
+    /// The members that have checked it.
+    pub checked_by: BTreeSet<MemberId>,
+    /// When the oldest of those checks was made. Milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checked_ms: Option<u64>,
+}
+
+/// What is known of a dependency, from worst to best.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "SiteDependencyState")]
+pub enum Proof {
+    /// It was checked, and does not hold.
+    Failed,
+    /// There is no recent evidence for it.
+    Unproven,
+    /// It was checked lately, and holds.
+    Proven,
+}
+
+/// The kind of a dependency.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "SiteDependencyKind")]
+pub enum DependencyKind {
+    /// A majority of the voters is left, and they reach one another.
+    Quorum,
+    /// Nothing that is said to be elsewhere has an address of the site.
+    Placement,
+    /// Checks notice that the site is down.
+    Detection,
+    /// Another site serves the application.
+    Spare,
+    /// The survivors can change the records.
+    Provider,
+    /// A name server is left.
+    NameServers,
+    /// No fixed record leads to the site.
+    Records,
+    /// The quotas of the store and the providers have room for the changes.
+    Quota,
+    /// A replica is made the master, and takes writes.
+    Failover,
+    /// That replica has the data and a live link.
+    Replication,
+    /// It is its master's equal.
+    Equality,
+    /// The survivors can command the nodes.
+    Commands,
+    /// Clients can still ask for the master.
+    Discovery,
+    /// A hook can be called.
+    Hook,
+    /// The recovery stays within the objectives of a service.
+    Objective,
+    /// The stored state can be read.
+    State,
+}
+
+impl Dependency {
+    /// One that the leader decides from its state. The forecast adds who has checked it, and when.
+    pub fn new(
+        kind: DependencyKind,
+        subject: impl Into<String>,
+        state: Proof,
+        message: impl Into<String>,
+    ) -> Self {
+        Self {
+            kind,
+            subject: subject.into(),
+            state,
+            message: message.into(),
+            checked_by: BTreeSet::new(),
+            checked_ms: None,
+        }
+    }
+
+    /// The same as a risk, unless it is proven. Risks have only the kinds that clients of 0.2.0 know.
+    pub fn risk(&self) -> Option<Risk> {
+        use DependencyKind as Kind;
+        let kind = match (self.state, self.kind) {
+            (Proof::Proven, _) => return None,
+            (Proof::Unproven, _) | (_, Kind::State) => RiskKind::Unknown,
+            (_, Kind::Quorum) => RiskKind::Quorum,
+            (_, Kind::Detection) => RiskKind::Undetected,
+            (_, Kind::Spare | Kind::Records) => RiskKind::NoSpare,
+            (_, Kind::Provider | Kind::NameServers) => RiskKind::Provider,
+            (_, Kind::Quota) => RiskKind::Quota,
+            (_, Kind::Replication) => RiskKind::NoCopy,
+            (_, Kind::Failover | Kind::Commands) => RiskKind::NoFailover,
+            (_, Kind::Discovery) => RiskKind::NoWrites,
+            (_, Kind::Placement | Kind::Equality | Kind::Hook | Kind::Objective) => RiskKind::Unfit,
+        };
+        Some(Risk::new(kind, &self.subject, &self.message))
+    }
+}
+
+impl From<&Risk> for Dependency {
+    fn from(risk: &Risk) -> Self {
+        let kind = match risk.kind {
+            RiskKind::Quorum => DependencyKind::Quorum,
+            RiskKind::NoSpare | RiskKind::AwayFromData | RiskKind::Unfit => DependencyKind::Spare,
+            RiskKind::Undetected => DependencyKind::Detection,
+            RiskKind::Provider => DependencyKind::Provider,
+            RiskKind::Quota => DependencyKind::Quota,
+            RiskKind::NoCopy | RiskKind::NoFailover | RiskKind::NoWrites => {
+                DependencyKind::Failover
+            }
+            RiskKind::Unknown => DependencyKind::State,
+        };
+        Self::new(kind, &risk.subject, Proof::Failed, &risk.message)
+    }
+}
+
+/// A domain's part of the evidence.
+#[derive(Debug, Clone, Default)]
+pub struct Evidence {
+    /// What the leader's state decides.
+    pub decided: Vec<Dependency>,
+    /// What members have to try.
+    pub needs: Vec<Need>,
+    /// What Portolan cannot know.
+    pub unknowable: Vec<String>,
+}
+
+/// A dependency that only a trial can prove.
+#[derive(Debug, Clone)]
+pub struct Need {
+    /// Its kind.
+    pub kind: DependencyKind,
+    /// Its subject.
+    pub subject: String,
+    /// What holds if the trial succeeds.
+    pub claim: String,
+    /// The trial.
+    pub trial: Trial,
+}
+
+/// Something that a member tries.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Trial {
+    /// It asks another member.
+    Member(MemberId),
+    /// It connects to the server of a hook, and sends no request.
+    Hook {
+        /// The hook's name.
+        name: String,
+        /// Its revision.
+        revision: u64,
+    },
+    /// It reads a name at a provider, and may write another.
+    Provider {
+        /// The binding.
+        binding: String,
+        /// Its revision.
+        revision: u64,
+        /// One of its zones.
+        zone: String,
+        /// The name of a service there.
+        name: String,
+    },
+    /// It runs the health check with this id.
+    Check(String),
+    /// It runs the check of one site at an address of another, which has none.
+    Unchecked {
+        /// The site without a check.
+        site: String,
+        /// Its address.
+        address: IpAddr,
+        /// The site whose check is run, if one has a check that can be.
+        like: Option<String>,
+    },
+    /// It rehearses a failover.
+    Commands {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The addresses of the nodes.
+        nodes: Vec<String>,
+        /// Whether it would have to begin that by itself.
+        is_automatic: bool,
+    },
+    /// It looks whether a replica gets its master's writes.
+    Link {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The address of the replica.
+        node: String,
+    },
+    /// It compares a replica with its master.
+    Equality {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The address of the replica.
+        node: String,
+        /// Whether that was the master before, so that only a lack of room speaks against it.
+        is_returning: bool,
+    },
+}
+
+impl Trial {
+    /// Whether its outcome is the same from any member, so that the leader's is enough.
+    pub fn is_for_leader(&self) -> bool {
+        matches!(self, Self::Link { .. } | Self::Equality { .. })
+    }
+
+    /// The cluster that it is about.
+    pub fn cluster(&self) -> Option<&str> {
+        match self {
+            Self::Commands { cluster, .. }
+            | Self::Link { cluster, .. }
+            | Self::Equality { cluster, .. } => Some(cluster),
+            _ => None,
+        }
+    }
+}
+
+/// How much is tried for a forecast.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Effort {
+    /// Only that for which there is no recent evidence.
+    Routine,
+    /// All but providers, as far as that is quick.
+    Afresh,
+    /// Providers, too, and with a write.
+    Full,
+}
+
+/// The outcome of a trial at one member.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    /// What it shows.
+    pub state: Proof,
+    /// Why it proves nothing, as a sentence.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// How long ago it was tried; none if it was not.
+    pub age_ms: Option<u64>,
+}
+
+impl Finding {
+    /// Of a trial that has just succeeded.
+    pub fn proven() -> Self {
+        Self::new(Proof::Proven, String::new())
+    }
+
+    /// Of a trial that has just ended.
+    pub fn new(state: Proof, reason: String) -> Self {
+        Self {
+            state,
+            reason,
+            age_ms: Some(0),
+        }
+    }
+
+    /// Of a trial that could not be made.
+    pub fn untried(reason: impl Into<String>) -> Self {
+        Self {
+            state: Proof::Unproven,
+            reason: reason.into(),
+            age_ms: None,
+        }
+    }
+
+    /// The same, found so long ago.
+    #[must_use]
+    pub fn aged(self, age_ms: u64) -> Self {
+        Self {
+            age_ms: self.age_ms.map(|it| it + age_ms),
+            ..self
+        }
+    }
+}
+
+impl Need {
+    /// What follows from the findings of all members that should have tried it. The worst of them counts.
+    pub fn judge<'a>(
+        self,
+        findings: impl Iterator<Item = (MemberId, &'a Finding)> + Clone,
+        now_ms: u64,
+    ) -> Dependency {
+        let worst = findings.clone().min_by_key(|(_, it)| it.state);
+        let is_disputed = findings
+            .clone()
+            .any(|(_, it)| Some(it.state) != worst.map(|it| it.1.state));
+        // Clients may well reach a spare that one member does not.
+        let is_about_clients = matches!(self.trial, Trial::Check(_) | Trial::Unchecked { .. });
+        let (state, message) = match worst {
+            None => (Proof::Unproven, "no member is left to try it".to_owned()),
+            Some((
+                _,
+                Finding {
+                    state: Proof::Proven,
+                    ..
+                },
+            )) => (Proof::Proven, self.claim),
+            Some((id, Finding { state, reason, .. })) if is_disputed => (
+                if is_about_clients {
+                    Proof::Unproven
+                } else {
+                    *state
+                },
+                format!("{reason} (tried from member {id})"),
+            ),
+            Some((_, Finding { state, reason, .. })) => (*state, reason.clone()),
+        };
+        let ages = findings.filter_map(|(id, it)| Some((id, it.age_ms?)));
+        Dependency {
+            checked_by: ages.clone().map(|(id, _)| id).collect(),
+            checked_ms: ages.map(|(_, age_ms)| now_ms.saturating_sub(age_ms)).min(),
+            ..Dependency::new(self.kind, self.subject, state, message)
+        }
+    }
+}

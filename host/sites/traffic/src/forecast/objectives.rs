@@ -1,0 +1,90 @@
+//! Holds the forecast of a loss against the recovery objectives of services. Pure.
+
+use std::collections::HashMap;
+
+use portolan_site_model::{Dependency, DependencyKind, LineMove, MasterMove, Proof};
+use portolan_steering_store::SteeringSnapshot;
+
+/// A service without an objective must recover sooner.
+const DAY_MS: u64 = 86_400_000;
+
+pub(super) fn dependencies(
+    snapshot: &SteeringSnapshot,
+    lines: &[LineMove],
+    masters: &[MasterMove],
+) -> Vec<Dependency> {
+    let mut longest: HashMap<&str, u64> = HashMap::new();
+    let has_objective = snapshot
+        .services
+        .values()
+        .any(|it| it.document.max_recovery_ms.is_some());
+    for moved in lines
+        .iter()
+        .filter(|it| has_objective || it.old_answer_ms() >= DAY_MS)
+    {
+        for name in &moved.services {
+            let known = longest.entry(name).or_default();
+            *known = moved.old_answer_ms().max(*known);
+        }
+    }
+    let mut of_clusters: HashMap<&str, Vec<&MasterMove>> = HashMap::new();
+    for moved in masters {
+        of_clusters.entry(&moved.cluster).or_default().push(moved);
+    }
+    let mut all = Vec::new();
+    for (name, service) in snapshot
+        .services
+        .iter()
+        .map(|(name, it)| (name, &it.document))
+    {
+        let mut add = |is_met, message| {
+            let state = if is_met { Proof::Proven } else { Proof::Failed };
+            all.push(Dependency::new(
+                DependencyKind::Objective,
+                name,
+                state,
+                message,
+            ));
+        };
+        let shards = service
+            .cluster()
+            .and_then(|it| of_clusters.get(it.as_str()));
+        let shards = shards.map_or(&[][..], Vec::as_slice);
+        let takes_ms = shards
+            .iter()
+            .map(|it| it.detection_ms)
+            .chain(longest.get(name.as_str()).copied())
+            .max();
+        match (
+            takes_ms.map(|it| (it, it.div_ceil(1_000))),
+            service.max_recovery_ms,
+        ) {
+            (Some((takes_ms, seconds)), Some(most_ms)) => add(
+                takes_ms <= most_ms,
+                format!(
+                    "the service {name} would recover within {seconds} s, and its objective is {} s",
+                    most_ms / 1_000
+                ),
+            ),
+            (Some((DAY_MS.., seconds)), None) => add(
+                false,
+                format!(
+                    "clients of the service {name} would keep a dead answer for {seconds} s: lower its TTL, or set `max_recovery_ms`"
+                ),
+            ),
+            _ => {}
+        }
+        if let Some((worst, most)) = shards
+            .iter()
+            .max_by_key(|it| it.lag)
+            .zip(service.max_data_loss)
+        {
+            let (lag, unit) = (worst.lag, &worst.lag_unit);
+            add(
+                lag <= most,
+                format!("the service {name} would lose {lag} {unit}, and its objective is {most}"),
+            );
+        }
+    }
+    all
+}

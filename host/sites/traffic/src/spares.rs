@@ -1,0 +1,174 @@
+//! Whether the sites that get lines serve the application: the checks that would prove it, and their trials.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
+
+use futures_util::future::join_all;
+use portolan_dns::Family;
+use portolan_health::ProbeFailure;
+use portolan_lines::targets::{self, Target, TargetId};
+use portolan_lines::{Health, Service, Site};
+use portolan_site_model::{DependencyKind, Effort, Finding, LineMove, Need, Proof, Trial};
+use portolan_steering::Steering;
+use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
+use portolan_types::now_ms;
+
+/// How many checks one question may have this member run. For the others, their last results count.
+const CHECKS_AT_ONCE: usize = 64;
+
+/// One need for each check at each address that these moves lead clients to, and one for each such site without a check.
+pub(crate) fn needs(snapshot: &SteeringSnapshot, moves: &[LineMove]) -> Vec<Need> {
+    let addresses = snapshot.addresses();
+    let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
+    let (mut needs, mut known) = (Vec::new(), BTreeSet::new());
+    let mut checked: BTreeMap<TargetId, (&Site, Target)> = BTreeMap::new();
+    for moved in moves {
+        let all = moved
+            .services
+            .iter()
+            .filter_map(|it| Some(&snapshot.services.get(it)?.document));
+        let services =
+            Vec::from_iter(all.filter(|it| matches!(it.target, portolan_lines::Target::Sites(_))));
+        let families = Family::ALL
+            .into_iter()
+            .filter(|it| moved.types.iter().any(|rtype| rtype == it.record_type()));
+        let sites = moved.to.iter().filter_map(|it| snapshot.site(it));
+        for (site, family) in sites.flat_map(|site| families.clone().map(move |it| (site, it))) {
+            // Services without a check of their own are all alike.
+            let is_checked = |service: &Service| service.check_at(&site.code).is_some();
+            let plain = services.iter().find(|it| !is_checked(it));
+            for service in services.iter().filter(|it| is_checked(it)).chain(plain) {
+                for address in served(&health, service, site, family) {
+                    let own = site
+                        .check
+                        .as_ref()
+                        .and_then(|_| targets::of_site_at(site, Some(address)));
+                    let all = Vec::from_iter(
+                        own.into_iter()
+                            .chain(targets::of_service_at(service, site, address)),
+                    );
+                    if all.is_empty() && known.insert((&site.code, address)) {
+                        needs.push(unchecked(snapshot, moved, site, address));
+                    }
+                    checked.extend(all.into_iter().map(|it| (it.id(), (site, it))));
+                }
+            }
+        }
+    }
+    needs.extend(checked.into_iter().map(|(id, (site, target))| Need {
+        kind: DependencyKind::Spare,
+        subject: site.code.to_string(),
+        claim: format!("the check {target} passes"),
+        trial: Trial::Check(id.0),
+    }));
+    needs
+}
+
+/// Records leave out the addresses that are down, unless all are.
+fn served(
+    health: &SnapshotHealth<'_>,
+    service: &Service,
+    site: &Site,
+    family: Family,
+) -> Vec<IpAddr> {
+    if let [only] = targets::addresses(site, family, health.addresses) {
+        return vec![*only];
+    }
+    let mut all = health.each_address(service, site, family);
+    if all.iter().any(|(_, it)| *it != Health::Down) {
+        all.retain(|(_, it)| *it != Health::Down);
+    }
+    all.into_iter().map(|(address, _)| address).collect()
+}
+
+fn unchecked(snapshot: &SteeringSnapshot, moved: &LineMove, site: &Site, address: IpAddr) -> Need {
+    let checks_its_clients_address =
+        |it: &&Site| it.check.is_some() && it.check_address.is_none() && it.host.is_none();
+    let like = moved
+        .from
+        .iter()
+        .filter_map(|it| snapshot.site(it))
+        .find(checks_its_clients_address);
+    Need {
+        kind: DependencyKind::Spare,
+        subject: site.code.to_string(),
+        claim: String::new(),
+        trial: Trial::Unchecked {
+            site: site.code.to_string(),
+            address,
+            like: like
+                .filter(|_| site.host.is_none())
+                .map(|it| it.code.to_string()),
+        },
+    }
+}
+
+/// The findings of this member, in the order of the trials.
+pub(crate) async fn try_out(
+    steering: &Steering,
+    snapshot: &SteeringSnapshot,
+    trials: &[&Trial],
+    effort: Effort,
+) -> Vec<Finding> {
+    let last = |id: &str| steering.health.last_result(&TargetId(id.to_owned()));
+    let is_due = |trial: &Trial| match trial {
+        Trial::Check(id) if trials.len() > CHECKS_AT_ONCE || effort == Effort::Routine => {
+            !matches!(last(id), Some(Ok(_)))
+        }
+        _ => effort > Effort::Routine,
+    };
+    let due = trials.iter().enumerate().filter(|(_, it)| is_due(it));
+    let due = Vec::from_iter(due.take(CHECKS_AT_ONCE));
+    let all = &if due.is_empty() {
+        BTreeMap::new()
+    } else {
+        snapshot.purposes()
+    };
+    let tried = due.into_iter().map(|(index, trial)| async move {
+        let finding = match trial {
+            Trial::Check(id) => run(steering, &all.get(&TargetId(id.clone()))?.0).await,
+            Trial::Unchecked { address, like, .. } => {
+                let target = targets::of_site_at(snapshot.site(like.as_ref()?)?, Some(*address))?;
+                // Another site's check can show that it is down, but is not known to mean that it serves.
+                Some(run(steering, &target).await).filter(|it| it.state == Proof::Failed)?
+            }
+            _ => return None,
+        };
+        Some((index, finding))
+    });
+    let mut tried: HashMap<_, _> = join_all(Vec::from_iter(tried))
+        .await
+        .into_iter()
+        .flatten()
+        .collect();
+    let earlier = |trial: &Trial| match trial {
+        Trial::Check(id) => match last(id) {
+            Some(Ok(at_ms)) => Finding::proven().aged(now_ms().saturating_sub(at_ms)),
+            Some(Err(reason)) => {
+                Finding::new(Proof::Failed, format!("one of its checks fails: {reason}"))
+            }
+            None => Finding::untried("one of its checks has no result yet: ask again"),
+        },
+        Trial::Unchecked { site, address, .. } => Finding::untried(format!(
+            "nothing checks that {site} serves at {address}: give the site or its services a check"
+        )),
+        _ => Finding::untried(""),
+    };
+    trials
+        .iter()
+        .enumerate()
+        .map(|(index, it)| tried.remove(&index).unwrap_or_else(|| earlier(it)))
+        .collect()
+}
+
+async fn run(steering: &Steering, target: &Target) -> Finding {
+    match steering.health.try_now(target).await {
+        Ok(_) => Finding::proven(),
+        Err(ProbeFailure::Down(reason)) => {
+            Finding::new(Proof::Failed, format!("the check {target} fails: {reason}"))
+        }
+        Err(ProbeFailure::Unable(reason)) => {
+            Finding::untried(format!("the check {target} cannot be run: {reason}"))
+        }
+    }
+}
