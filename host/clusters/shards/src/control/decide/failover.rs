@@ -38,6 +38,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     let (state, replaced) = match seen {
         // Its replicas answer again in a moment, and one of them may have the most.
         _ if inputs.is_holding(shard) => return,
+        Err(_) if health.is_down(&master.id) && has_replica_in_doubt(inputs, shard) => {
+            plan.is_urgent = true;
+            return;
+        }
         Err(_) if health.is_down(&master.id) => (
             "is down".to_owned(),
             replace_absent(inputs, shard, master, plan),
@@ -61,6 +65,14 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         plan.notices.push((EventKind::FailoverRefused, text));
         plan.refusals.push((shard.index, reason));
     }
+}
+
+/// Whether a replica with the data has missed a probe, and does not count as down yet. It may have the most.
+fn has_replica_in_doubt(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
+    shard.replicas().any(|(node, seen)| {
+        let has_missed = seen.as_ref().is_err_and(NodeError::is_absence);
+        has_missed && node.has_synced && node.outage.is_none() && !inputs.health.is_down(&node.id)
+    })
 }
 
 /// The error is the reason why the master stays.

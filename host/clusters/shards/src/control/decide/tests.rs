@@ -170,6 +170,20 @@ fn a_replica_is_held_until_its_master_is_back_with_all_data() {
 }
 
 #[test]
+fn a_replica_that_misses_one_probe_is_waited_for() {
+    let mut leader = Leader::new(cluster(1, 3));
+    leader.rounds(
+        2,
+        &[master("first", 100), replica(true, 100), replica(true, 100)],
+    );
+    leader.rounds(2, &[gone(), replica(true, 100), replica(true, 106)]);
+    leader.round(&[gone(), replica(true, 100), gone()]);
+    assert_eq!(leader.master(), 1);
+    leader.round(&[gone(), replica(true, 100), replica(true, 106)]);
+    assert_eq!(leader.master(), 3);
+}
+
+#[test]
 fn what_a_linked_successor_lacks_is_counted_when_it_has_taken_over() {
     let with_history = |seen: ProbeResult, parent| {
         let lineage = Lineage {
