@@ -152,6 +152,42 @@ async fn what_kvrocks_has_lost_with_its_directory_is_counted() {
     a_loss_is_trouble_until_it_is_accepted(Damage::EmptiedDirectory).await;
 }
 
+/// No probe has seen the writes that the master loses, and the only witness is silent while the master is checked.
+#[tokio::test]
+async fn a_replica_that_answers_late_is_compared_with_its_restarted_master() {
+    needs_kvrocks!();
+    let mut scene = Scene::of(alone(), RedisServer::start_many(2, &kvrocks()).await, 2).await;
+    scene.write(10).await;
+    scene.is_copy(1, 0).await;
+    scene.probed().await;
+    scene.daemon().pause();
+    scene.write(KEYS).await;
+    scene.is_copy(1, 0).await;
+    scene.nodes[1].pause();
+    Damage::CutLog.strike(&mut scene.nodes[0]).await;
+    for n in 0..KEYS {
+        scene.offer(0, &format!("new:{n}"), "value").await.unwrap();
+    }
+    scene.daemon().resume();
+    scene
+        .until("the master is trusted", async || {
+            let story = scene.story().await;
+            story.contains("was restarted").then_some(()).ok_or(story)
+        })
+        .await;
+
+    // The next leader knows that the comparison is due.
+    scene.group.kill9_all();
+    scene.group.restart_all().await;
+    scene.nodes[1].resume();
+    let trouble = scene.trouble("writes-lost").await;
+    assert_counts(&trouble, scene.missing().await);
+
+    portolan(&scene.group, "shard set ns/c 0 --accept-loss").await;
+    scene.is_calm().await;
+    scene.is_copy(1, 0).await;
+}
+
 /// Writes raise the master's sequence above the old one before the leader looks, and its replica follows on.
 #[tokio::test]
 async fn a_cut_log_is_found_though_new_writes_cover_the_gap() {

@@ -23,12 +23,34 @@ pub(crate) const PING: &str = "sites.ping";
 /// Longer than any trial takes.
 const ANSWER_WITHIN: Duration = Duration::from_secs(9);
 const PING_WITHIN: Duration = Duration::from_secs(2);
-/// How long the trial of a provider or a hook is not repeated: if it was asked for, if it has failed, and otherwise.
-const REUSED: [Duration; 3] = [
-    Duration::from_secs(2),
-    Duration::from_secs(15),
-    Duration::from_secs(600),
-];
+/// How long the trial of a provider or a hook is not repeated, although somebody asks for it.
+const REUSED_IF_ASKED: Duration = Duration::from_secs(2);
+/// How long it is not repeated otherwise, by its outcome.
+const REUSED_IF_FAILED: Duration = Duration::from_secs(15);
+const REUSED_IF_PROVEN: Duration = Duration::from_secs(600);
+
+/// Trials that are made together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Batch {
+    Members,
+    /// Those that bother a server of somebody else's.
+    Foreign,
+    Checks,
+    Nodes,
+}
+
+impl Batch {
+    const ALL: [Self; 4] = [Self::Members, Self::Foreign, Self::Checks, Self::Nodes];
+
+    fn of(trial: &Trial) -> Self {
+        match trial {
+            Trial::Member(_) => Self::Members,
+            Trial::Hook { .. } | Trial::Provider { .. } => Self::Foreign,
+            Trial::Check(_) | Trial::Unchecked { .. } => Self::Checks,
+            Trial::Commands { .. } | Trial::Link { .. } | Trial::Equality { .. } => Self::Nodes,
+        }
+    }
+}
 
 #[derive(Serialize, Deserialize)]
 struct Question {
@@ -150,14 +172,8 @@ impl Witness {
     }
 
     async fn testify(&self, Question { trials, effort }: Question) -> Testimony {
-        let part_of = |trial: &Trial| match trial {
-            Trial::Member(_) => 0,
-            Trial::Hook { .. } | Trial::Provider { .. } => 1,
-            Trial::Check(_) | Trial::Unchecked { .. } => 2,
-            Trial::Commands { .. } | Trial::Link { .. } | Trial::Equality { .. } => 3,
-        };
-        let [members, foreign, checks, nodes] =
-            [0, 1, 2, 3].map(|part| Vec::from_iter(trials.iter().filter(|it| part_of(it) == part)));
+        let [members, foreign, checks, nodes] = Batch::ALL
+            .map(|batch| Vec::from_iter(trials.iter().filter(|it| Batch::of(it) == batch)));
         let parts = tokio::join!(
             join_all(Vec::from_iter(
                 members.iter().map(|it| self.try_one(it, effort))
@@ -170,7 +186,7 @@ impl Witness {
         Testimony {
             findings: trials
                 .iter()
-                .map_while(|it| parts[part_of(it)].next())
+                .map_while(|it| parts[Batch::of(it) as usize].next())
                 .collect(),
             sentinel_port: self.sentinel_port.clone(),
         }
@@ -181,7 +197,7 @@ impl Witness {
             return Vec::new();
         }
         let mut remembered = self.remembered.0.lock().await;
-        remembered.retain(|_, it| it.at.elapsed() < 2 * REUSED[2]);
+        remembered.retain(|_, it| it.at.elapsed() < 2 * REUSED_IF_PROVEN);
         let due = trials.iter().filter_map(|trial| {
             let effort = effort_for(trial, effort, remembered.get(*trial))?;
             Some(async move { (*trial, effort, self.try_one(trial, effort).await) })
@@ -259,10 +275,10 @@ fn effort_for(trial: &Trial, asked: Effort, last: Option<&Remembered>) -> Option
     match (trial, asked) {
         (Trial::Hook { .. }, Effort::Afresh | Effort::Full) => Some(asked),
         (_, Effort::Full) => {
-            (age >= REUSED[0] || last.effort < asked || !is_proven).then_some(asked)
+            (age >= REUSED_IF_ASKED || last.effort < asked || !is_proven).then_some(asked)
         }
-        _ if is_proven => (age >= REUSED[2]).then_some(asked),
+        _ if is_proven => (age >= REUSED_IF_PROVEN).then_some(asked),
         // A read would not show that a refused write works again.
-        _ => (age >= REUSED[1]).then_some(last.effort.max(asked)),
+        _ => (age >= REUSED_IF_FAILED).then_some(last.effort.max(asked)),
     }
 }

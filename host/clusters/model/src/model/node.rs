@@ -42,6 +42,10 @@ pub struct Node {
     /// a cluster whose nodes gossip: if it was replaced while it may have been alive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_up_to: Option<u64>,
+    /// From which sequence number its log is still to be compared with that of its master, which was restarted while
+    /// this node did not answer. From feature level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compare_from: Option<u64>,
     /// Whether a migration keeps it from persisting its topology, although its operator has it do that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_volatile: bool,
@@ -144,6 +148,7 @@ impl Node {
             synced_at: 0,
             version_ahead: None,
             shared_up_to: None,
+            compare_from: None,
             is_volatile: false,
             placement: node.placement,
             found_at: None,

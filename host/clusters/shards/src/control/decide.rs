@@ -8,7 +8,7 @@
 //! 1. `follow`: a master that the nodes have chosen themselves is the master. `promoted` is its twin for replica sets.
 //!    `appointment`: a successor that does not take over is passed over.
 //! 2. `deposed`: what a former master has to give up. `data`: which nodes have the shard's data.
-//! 3. `restart`: whether a master that was restarted still has its data.
+//! 3. `restart`: whether a master that was restarted still has its data. `latecomer`: the same, once a silent replica answers.
 //! 4. `handover`: a fenced master is replaced, or gets its slots back.
 //! 5. `failover`: a master that is down or refuses writes is replaced, unless there is an `objection`.
 //! 6. `outage`: which nodes clients should avoid.
@@ -20,6 +20,7 @@ mod deposed;
 mod failover;
 mod follow;
 mod handover;
+mod latecomer;
 mod objection;
 mod outage;
 mod promoted;
@@ -53,8 +54,8 @@ pub(super) struct RoundInputs<'a> {
     pub(super) options: &'a ShardsOptions,
     /// Whether all members can read handovers and losses.
     pub(super) is_upgraded: bool,
-    /// Whether all members know a stored shortfall.
-    pub(super) keeps_shortfalls: bool,
+    /// Whether all members know a stored shortfall, and replicas that are still to be compared.
+    pub(super) is_at_level_3: bool,
     /// Whether to compare the full topology of nodes that have the right version.
     pub(super) compares: bool,
     /// The nodes at which such a comparison has found other content.
@@ -188,6 +189,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
             appointment::decide,
             deposed::decide,
             data::decide,
+            latecomer::decide,
             restart::decide,
             handover::decide,
             failover::decide,

@@ -153,7 +153,7 @@ impl<'a> Aftermath<'a> {
             health: &self.health,
             options,
             is_upgraded: true,
-            keeps_shortfalls: true,
+            is_at_level_3: true,
             compares: false,
             differing: &[],
         });

@@ -54,10 +54,16 @@ pub(super) struct Evidence {
     pub(super) votes: Option<DownVotes>,
     /// What its nodes report about themselves and the others.
     pub(super) views: BTreeMap<NodeId, Vec<Peer>>,
-    /// How the histories of replicas compare with that of a master that was restarted.
-    pub(super) comparisons: BTreeMap<NodeId, LogComparison>,
+    /// How the histories of replicas compare with that of a master that was restarted; none if the logs cannot tell.
+    pub(super) comparisons: BTreeMap<NodeId, Option<LogComparison>>,
     /// The replicas whose resynchronisation is complete.
     pub(super) resynced: BTreeSet<NodeId>,
+}
+
+impl Evidence {
+    pub(super) fn comparison(&self, replica: &Node) -> Option<LogComparison> {
+        self.comparisons.get(&replica.id).copied().flatten()
+    }
 }
 
 /// Asks the questions that the probes of a round leave open.
@@ -133,7 +139,17 @@ impl Observer<'_> {
             latest = self.last_look(shard).await;
         }
         if let Some(probe) = restarted {
-            evidence.comparisons = self.compare(shard, master, probe).await;
+            let known = self.health.reading(&master.id).map(|known| known.sequence);
+            let from = |_: &Node, replica: &Probe| match (known, replica.is_linked) {
+                // Without an earlier reading, nothing says that it was restarted, unless a replica has lost its link.
+                // A replica that is linked again may be far beyond the point at which the master was restarted.
+                (known, true) => known,
+                (_, false) => Some(u64::MAX),
+            };
+            evidence.comparisons = self.compare(shard, (master, probe), from).await;
+        } else if let Ok(probe) = seen {
+            let from = |node: &Node, _: &Probe| node.compare_from;
+            evidence.comparisons = self.compare(shard, (master, probe), from).await;
         }
         evidence.resynced = self.resynced(shard).await;
         (evidence, latest)
@@ -183,27 +199,24 @@ impl Observer<'_> {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
+    /// Compares the logs of those replicas for which `from` names a sequence number.
     async fn compare(
         self,
         shard: ProbedShard<'_>,
-        master: &Node,
-        now: &Probe,
-    ) -> BTreeMap<NodeId, LogComparison> {
-        let known = self.health.reading(&master.id).map(|known| known.sequence);
+        (master, now): (&Node, &Probe),
+        from: impl Fn(&Node, &Probe) -> Option<u64>,
+    ) -> BTreeMap<NodeId, Option<LogComparison>> {
         let mut asked = vec![];
         for (node, probe) in shard.answering() {
-            // Without an earlier reading, nothing says that it was restarted, unless a replica has lost its link.
-            if known.is_none() && probe.is_linked {
+            let Some(from) = from(node, probe) else {
                 continue;
-            }
-            // A replica that is linked again may be far beyond the point at which the master was restarted.
-            let from = known.filter(|_| probe.is_linked).unwrap_or(u64::MAX);
+            };
             let from = from.min(probe.sequence).min(now.sequence).max(1);
             asked.push(async move {
                 let (engine, replica) = self.nodes.reach(self.cluster, node).ok()?;
                 let (_, master) = self.nodes.reach(self.cluster, master).ok()?;
                 let compared = timeout(COMPARE, engine.compare(&master, &replica, from));
-                Some((node.id.clone(), compared.await.ok()?.ok()??))
+                Some((node.id.clone(), compared.await.ok()?.ok()?))
             });
         }
         join_all(asked).await.into_iter().flatten().collect()

@@ -198,7 +198,7 @@ impl<'a> Rounds<'a> {
             health: &self.health,
             options,
             is_upgraded: self.store.is_upgraded(),
-            keeps_shortfalls: self
+            is_at_level_3: self
                 .store
                 .group
                 .supports(portolan_consensus::Feature::Evidence),

@@ -151,7 +151,7 @@ fn replace_absent(
         ));
     }
     let (mut given_up, mut lost) = given_up(cluster.engine, index, had, sequence);
-    let may_get_more = inputs.keeps_shortfalls && probe.is_linked && probe.lineage.is_some();
+    let may_get_more = inputs.is_at_level_3 && probe.is_linked && probe.lineage.is_some();
     let shortfall = lost.take_if(|_| may_get_more).and(had);
     if shortfall.is_some() {
         given_up = format!("; {lag} {unit} have not reached it yet (sequence {sequence})");

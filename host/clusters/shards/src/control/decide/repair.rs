@@ -153,7 +153,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
                     notices.push((EventKind::Conflict, ahead(cluster, node)));
                     continue;
                 }
-                Need::Nothing if is_held && may_follow => Repair::Release,
+                // One that is ahead of its master would get a full copy before it is compared.
+                Need::Nothing if is_held && may_follow && node.compare_from.is_none() => {
+                    Repair::Release
+                }
                 Need::Nothing
                     if (withholds.is_some() || probe.is_withholding)
                         && master_state == MasterState::Sound =>

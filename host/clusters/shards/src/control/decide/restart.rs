@@ -12,7 +12,7 @@ use portolan_engine::{ClusterState, LogComparison, NodeError, Probe, Role};
 
 use self::lineage::{Amount, Restarted};
 use super::failover::{SWITCHED_OFF, master_had};
-use super::{RoundInputs, RoundPlan, given_up, is_barred};
+use super::{RoundInputs, RoundPlan, given_up, is_barred, latecomer};
 use crate::control::health::DataReading;
 use crate::events::{EventKind, writes_lost};
 use crate::model::{Loss, Node};
@@ -119,20 +119,23 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     let silent: Vec<&Node> = silent.map(|(node, _)| node).collect();
     if probe.lineage.is_none() {
         // Such a replica may go on from its own sequence number, with other contents than its master.
-        let comparisons = &inputs.evidence(shard).comparisons;
-        let doubtful = shard
-            .replicas()
-            .filter(|(node, seen)| match comparisons.get(&node.id) {
-                Some(compared) => *compared != LogComparison::Contained,
-                None => {
-                    most.is_some()
-                        && !seen
-                            .as_ref()
-                            .is_ok_and(|it| it.is_linked || it.sequence == 0)
-                }
-            });
+        let doubtful =
+            shard.replicas().filter(
+                |(node, seen)| match inputs.evidence(shard).comparison(node) {
+                    Some(compared) => compared != LogComparison::Contained,
+                    None => {
+                        most.is_some()
+                            && !seen
+                                .as_ref()
+                                .is_ok_and(|it| it.is_linked || it.sequence == 0)
+                    }
+                },
+            );
         for node in diverged.chain(doubtful.map(|(node, _)| node)) {
             plan.cluster.change_node(&node.id, Node::require_resync);
+        }
+        if let Some(known) = known {
+            latecomer::expect(inputs, shard, known.sequence, plan);
         }
     }
     if let Some(loss) = shard
@@ -183,8 +186,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
 fn has_its_writes(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, node: &Node) -> bool {
     let forks = &shard.shard.forks;
     let began_at = forks.shared_since(forks.newest().saturating_sub(1));
-    let compared = inputs.evidence(shard).comparisons.get(&node.id);
-    matches!(compared, Some(LogComparison::Diverged { shared, .. }) if *shared > began_at)
+    let compared = inputs.evidence(shard).comparison(node);
+    matches!(compared, Some(LogComparison::Diverged { shared, .. }) if shared > began_at)
 }
 
 /// Reports a loss that no failover can undo. It is trouble until an operator accepts it.
@@ -410,12 +413,12 @@ fn replica_ahead<'a>(
             if !is_current && known.map_or(ahead == 0, |known| known.sequence <= master.sequence) {
                 return None;
             }
-            match inputs.evidence(shard).comparisons.get(&node.id) {
+            match inputs.evidence(shard).comparison(node) {
                 // A node that compares histories logs an entry of its own whenever it starts.
                 Some(LogComparison::Contained) if ahead <= OWN_ENTRIES => return None,
                 None if ahead <= OWN_ENTRIES && known.is_none() => return None,
                 Some(LogComparison::Diverged { shared, missing }) => {
-                    ((ahead.max(*missing), "writes"), shared.unwrap_or(0))
+                    ((ahead.max(missing), "writes"), shared.unwrap_or(0))
                 }
                 _ => ((ahead, "writes"), 0),
             }

@@ -64,8 +64,8 @@ impl Leader {
         let evidence = self.cluster.probed(&seen).map(|shard| {
             let (master, seen) = shard.master().unwrap();
             let compared = shard
-                .replicas()
-                .filter_map(|(it, _)| Some((it.id.clone(), self.comparison?)));
+                .answering()
+                .map(|(it, _)| (it.id.clone(), self.comparison));
             let down = if self.is_reached_by_others { 1 } else { 2 };
             Evidence {
                 has_ended: seen.is_err() && !self.is_reached_by_others,
@@ -90,7 +90,7 @@ impl Leader {
             health: &self.health,
             options: &self.options,
             is_upgraded: true,
-            keeps_shortfalls: true,
+            is_at_level_3: true,
             compares: false,
             differing: &[],
         });
@@ -167,6 +167,25 @@ fn a_replica_is_held_until_its_master_is_back_with_all_data() {
     assert_eq!(repairs(&back), [(2, Repair::Release)]);
     assert_eq!(leader.master(), 1);
     assert_eq!(kinds(&back.events), [EventKind::NodeUp]);
+}
+
+#[test]
+fn a_replica_that_was_silent_is_released_only_after_a_comparison() {
+    let diverged = LogComparison::Diverged {
+        shared: Some(100),
+        missing: 1,
+    };
+    for (compared, lost) in [(LogComparison::Contained, None), (diverged, Some(1))] {
+        let mut leader = Leader::of(1);
+        leader.rounds(4, &[master("second", 103), gone()]);
+        assert_eq!(leader.cluster.shards[0].nodes[1].compare_from, Some(100));
+        leader.comparison = Some(compared);
+        let back = leader.round(&[master("second", 103), held(101)]);
+        assert_eq!(repairs(&back), [(2, Repair::Release)]);
+        let shard = &leader.cluster.shards[0];
+        assert_eq!(shard.loss.as_ref().map(|it| it.count), lost);
+        assert_eq!(shard.nodes[1].needs_resync, lost.is_some());
+    }
 }
 
 #[test]

@@ -1,0 +1,55 @@
+//! Checks a Kvrocks replica that did not answer while its restarted master was checked.
+//!
+//! It may have writes of the master's last instant, which no probe has seen and the master has lost. It would keep them
+//! and miss as many new ones, and neither node would notice.
+
+use portolan_engine::{LogComparison, Role};
+
+use super::{RoundInputs, RoundPlan, restart};
+use crate::model::{Loss, Node};
+use crate::probed::ProbedShard;
+
+/// Notes the replicas that were not compared with a master that is trusted from now on. Before its restart, it was last
+/// seen at the sequence number `known`.
+pub(super) fn expect(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+    known: u64,
+    plan: &mut RoundPlan,
+) {
+    let comparisons = &inputs.evidence(shard).comparisons;
+    for (node, _) in shard.replicas().filter(|_| inputs.is_at_level_3) {
+        if !comparisons.contains_key(&node.id) {
+            let from = node.compare_from.map_or(known, |from| from.min(known));
+            plan.cluster
+                .change_node(&node.id, |node| node.compare_from = Some(from));
+        }
+    }
+}
+
+pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
+    let Some((master, Ok(probe))) = shard.master() else {
+        return;
+    };
+    if !inputs.health.is_trusted(&master.id, probe) {
+        return;
+    }
+    for (node, _) in shard.nodes().filter(|(it, _)| it.compare_from.is_some()) {
+        let is_moot = node.role == Role::Master || node.needs_resync;
+        let compared = inputs.evidence(shard).comparisons.get(&node.id);
+        if !is_moot && compared.is_none() {
+            continue;
+        }
+        plan.cluster
+            .change_node(&node.id, |node| node.compare_from = None);
+        if let Some(Some(LogComparison::Diverged { missing, .. })) = compared.filter(|_| !is_moot) {
+            plan.cluster.change_node(&node.id, Node::require_resync);
+            let reason = format!(
+                "its master {} came back with less data; {} still has them, but did not answer in time",
+                master.addr, node.addr
+            );
+            let loss = Loss::new(*missing, "writes", reason);
+            restart::record(inputs, shard.index, loss, plan);
+        }
+    }
+}
