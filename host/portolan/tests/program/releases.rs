@@ -1,5 +1,5 @@
 //! What a release has accepted is still accepted: its commands and flags, its options and variables, its routes and
-//! fields.
+//! fields, its WIT.
 //!
 //! `tests/fixtures/<version>-<commit>` has them for each release. `make fixtures` adds the present one; what is there
 //! never changes.
@@ -7,6 +7,7 @@
 mod api;
 mod commands;
 mod options;
+mod wit;
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};
@@ -20,6 +21,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const COMMANDS: &str = "commands.txt";
 const OPTIONS: &str = "portolan.toml";
 const OPENAPI: &str = "openapi.json";
+const WIT: &str = "wit.txt";
 
 fn fixtures() -> PathBuf {
     Path::new(ROOT).join("tests/fixtures")
@@ -50,6 +52,7 @@ fn this_release_has_fixtures_of_its_interfaces() {
         (COMMANDS, commands),
         (OPTIONS, EXAMPLE.to_owned()),
         (OPENAPI, description()),
+        (WIT, Vec::from_iter(wit::of_today()).join("\n") + "\n"),
     ];
     let prefix = format!("{VERSION}-");
     let is_released = !VERSION.ends_with("-dev");

@@ -1,0 +1,70 @@
+//! The packages in `wit/` only gain items. An item is a line: its folder, the blocks around it, and its text without
+//! comments. A type is one item with all its fields, because a component that lacks one does not link.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use super::{ROOT, WIT, of_releases};
+
+fn items(folder: &str, text: &str) -> Vec<String> {
+    let lines = text.lines().map(|line| line.split("//").next().unwrap());
+    let code = Vec::from_iter(lines.flat_map(str::split_whitespace)).join(" ");
+    let (mut found, mut blocks, mut item) = (Vec::new(), vec![folder.to_owned()], String::new());
+    for piece in code.split_inclusive(['{', '}', ';']) {
+        item += piece;
+        let whole = item.trim();
+        if ["interface ", "world ", "resource "]
+            .iter()
+            .any(|it| whole.starts_with(it))
+            && whole.ends_with('{')
+        {
+            blocks.push(whole.trim_end_matches([' ', '{']).to_owned());
+        } else if whole == "}" {
+            blocks.pop();
+        } else if whole.ends_with(';') || whole.ends_with('}') && !whole.starts_with("use ") {
+            found.push(format!("{}: {whole}", blocks.join(", ")));
+        } else {
+            continue;
+        }
+        item.clear();
+    }
+    found
+}
+
+pub(super) fn of_today() -> BTreeSet<String> {
+    let mut all = BTreeSet::new();
+    for package in fs::read_dir(format!("{ROOT}/wit")).unwrap().flatten() {
+        for file in fs::read_dir(package.path()).into_iter().flatten().flatten() {
+            if file.path().extension().is_some_and(|it| it == "wit") {
+                let text = fs::read_to_string(file.path()).unwrap();
+                all.extend(items(package.file_name().to_str().unwrap(), &text));
+            }
+        }
+    }
+    all
+}
+
+#[test]
+fn released_packages_only_gain_items() {
+    let today = of_today();
+    for (file, text) in of_releases(WIT) {
+        let gone = Vec::from_iter(text.lines().filter(|it| !today.contains(*it)));
+        assert!(gone.is_empty(), "{}: {gone:#?}", file.display());
+    }
+}
+
+#[test]
+fn a_package_has_the_name_and_the_version_of_its_folder() {
+    let declared = of_today()
+        .into_iter()
+        .filter(|it| it.contains(": package "));
+    let declared = Vec::from_iter(declared);
+    assert!(declared.len() > 10, "{declared:?}");
+    for item in declared {
+        let (folder, package) = item.split_once(": ").unwrap();
+        assert_eq!(
+            package,
+            format!("package portolan:{};", folder.replace('-', "@"))
+        );
+    }
+}
