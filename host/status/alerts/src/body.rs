@@ -47,6 +47,7 @@ pub(crate) fn prepare(
 fn body(format: WebhookFormat, template: &Template, message: &Message) -> Map<String, Value> {
     let escape = match format {
         WebhookFormat::Slack => slack_escaped,
+        WebhookFormat::Feishu => feishu_escaped,
         _ => str::to_owned,
     };
     let filler = Renderer { message, escape };
@@ -85,6 +86,19 @@ fn slack_escaped(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('>', "&gt;")
+}
+
+/// Feishu finds tags such as `<at user_id="all">` in its texts, and shows entities as they are. So a `<` that could
+/// begin a tag becomes the full-width one.
+fn feishu_escaped(text: &str) -> String {
+    let mut parts = text.split('<');
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |escaped, part| {
+        let may_be_tag = part
+            .trim_start()
+            .starts_with(|it: char| it.is_ascii_alphabetic() || it == '/');
+        escaped + if may_be_tag { "＜" } else { "<" } + part
+    })
 }
 
 #[cfg(test)]
@@ -164,6 +178,17 @@ mod tests {
         assert_eq!(
             body,
             json!({"msgtype": "text", "text": {"content": "resolved"}})
+        );
+    }
+
+    #[test]
+    fn only_the_template_can_mention_somebody_at_feishu() {
+        let mut message = message();
+        message.condition.summary = r#"2 < 3 <at user_id="all">all</at>"#.into();
+        let template = Template::Text(r#"<at user_id="ou_1"></at> {summary}"#.into());
+        assert_eq!(
+            body(WebhookFormat::Feishu, &template, &message)["content"]["text"],
+            r#"<at user_id="ou_1"></at> 2 < 3 ＜at user_id="all">all＜/at>"#
         );
     }
 
