@@ -9,6 +9,9 @@ use super::{RoundInputs, RoundPlan, restart};
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
+/// For so many probes a held replica waits for its comparison.
+const PATIENCE: u32 = 20;
+
 /// Notes the replicas that were not compared with a master that is trusted from now on. Before its restart, it was last
 /// seen at the sequence number `known`.
 pub(super) fn expect(
@@ -34,10 +37,15 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     if !inputs.health.is_trusted(&master.id, probe) {
         return;
     }
-    for (node, _) in shard.nodes().filter(|(it, _)| it.compare_from.is_some()) {
+    for (node, seen) in shard.nodes().filter(|(it, _)| it.compare_from.is_some()) {
         let is_moot = node.role == Role::Master || node.needs_resync;
         let compared = inputs.evidence(shard).comparisons.get(&node.id);
         if !is_moot && compared.is_none() {
+            // If it answers and the comparison keeps failing, only a full copy is certain.
+            let has_waited = inputs.health.apart(&node.id) >= PATIENCE;
+            if seen.as_ref().is_ok_and(|it| it.is_linked || has_waited) {
+                plan.cluster.change_node(&node.id, Node::require_resync);
+            }
             continue;
         }
         plan.cluster
