@@ -1,7 +1,6 @@
 //! `portolan plugin`: manages the plugins of a running group, signs plugins, and compiles them, for the daemon and
 //! ahead of it. The commands for authors are in [`portolan_authoring`].
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -174,7 +173,7 @@ fn files(paths: Vec<PathBuf>) -> anyhow::Result<Vec<PathBuf>> {
 }
 
 async fn load(sandbox: &Arc<Sandbox>, file: &Path) -> anyhow::Result<Plugin> {
-    let component = fs::read(file).context("cannot read it")?;
+    let component = portolan_text::read_component(file).context("cannot read it")?;
     Ok(sandbox.load(component).await?)
 }
 

@@ -79,7 +79,8 @@ impl Sign {
     /// Writes the signature file, and prints its name.
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let (file, key) = (self.file.display(), self.key.display());
-        let component = fs::read(&self.file).with_context(|| format!("cannot read {file}"))?;
+        let component = portolan_text::read_component(&self.file)
+            .with_context(|| format!("cannot read {file}"))?;
         let manifest = inspect(&component)
             .with_context(|| format!("{file} is no plugin"))?
             .manifest;

@@ -27,6 +27,10 @@ const READINESS_PATH: &str = "/readyz";
 /// The time limit of a whole request: longer than the server's own of 90 s, so that its answer arrives.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(100);
 
+/// The longest answer that is no stream, and the longest error.
+const MAX_ANSWER_MIB: usize = 512;
+const MAX_ERROR_MIB: usize = 1;
+
 const UNKNOWN_OUTCOME: &str = "whether the request took effect is not known";
 
 /// A request that any member can be sent.
@@ -142,18 +146,24 @@ impl Link {
         let mut response = self.prepare(request).send().await.map_err(broke)?;
         let status = response.status();
         if !status.is_success() {
-            let body = response.text().await.unwrap_or_default();
+            let body = body_of(&mut response, MAX_ERROR_MIB).await;
+            let body = body.ok().flatten().unwrap_or_default();
             return Err(Failure {
-                error: CallError::refused(status, &body),
+                error: CallError::refused(status, &String::from_utf8_lossy(&body)),
                 was_sent: true,
             });
         }
-        let mut body = Vec::new();
-        if !request.is_stream {
-            while let Some(piece) = response.chunk().await.map_err(broke)? {
-                body.extend_from_slice(&piece);
-            }
+        if request.is_stream {
+            return Ok((response, Vec::new()));
         }
+        let body = body_of(&mut response, MAX_ANSWER_MIB)
+            .await
+            .map_err(broke)?;
+        let body = body.ok_or_else(|| Failure {
+            error: self
+                .unreachable_because(format!("its answer is longer than {MAX_ANSWER_MIB} MiB")),
+            was_sent: true,
+        })?;
         Ok((response, body))
     }
 
@@ -190,6 +200,20 @@ impl Link {
             }
         }
     }
+}
+
+/// None if it is longer than the limit.
+async fn body_of(response: &mut Response, limit_mib: usize) -> reqwest::Result<Option<Vec<u8>>> {
+    // A buffer that grows would take twice the limit.
+    let (mut pieces, mut length) = (Vec::new(), 0);
+    while let Some(piece) = response.chunk().await? {
+        length += piece.len();
+        if length > limit_mib << 20 {
+            return Ok(None);
+        }
+        pieces.push(piece.to_vec());
+    }
+    Ok(Some(pieces.concat()))
 }
 
 /// Follows a proxy's redirects, but none that takes a request, and the secrets in it, to another place in clear.

@@ -8,6 +8,7 @@ use portolan_steering::RecordSpec;
 use serde_json::{Value, json};
 
 use crate::fields::{Fields, parse, relative};
+use crate::state::MOST_PROBLEMS;
 use crate::wire::StateProblem;
 
 pub(crate) const RECORD_SET: &str = "record set";
@@ -54,6 +55,9 @@ impl WantedRecords {
             ignored: ignored.and_then(Result::ok).unwrap_or_default(),
         };
         for (index, mut record) in list.into_iter().enumerate() {
+            if problems.len() >= MOST_PROBLEMS {
+                break;
+            }
             if let (Some(fields), Some(ttl)) = (record.as_object_mut(), &ttl) {
                 fields.entry("ttl").or_insert_with(|| ttl.clone());
             }

@@ -24,7 +24,7 @@ use crate::trial::{Reach, TrialProviders};
 use crate::wanted::Wanted;
 use crate::wire::{StateDiff, StateExport, StateProblem, StateRequest};
 
-const MOST_PROBLEMS: usize = 1_000;
+pub(crate) const MOST_PROBLEMS: usize = 1_000;
 
 /// The whole desired state, in the domains that keep its parts.
 #[derive(Clone, Copy)]

@@ -9,6 +9,7 @@ use crate::fields::Fields;
 use crate::records::WantedRecords;
 use crate::section::{Entry, Section};
 use crate::sections::{PROVIDERS, SECTIONS, SERVICES, ZONES, section_names};
+use crate::state::MOST_PROBLEMS;
 use crate::wire::StateProblem;
 
 /// The state that a request describes.
@@ -39,7 +40,9 @@ impl Wanted {
                 (Some(section), Value::Object(entries)) => {
                     wanted.sections.insert(section.info().key, BTreeMap::new());
                     for (name, fields) in entries {
-                        wanted.add(*section, name, fields);
+                        if wanted.problems.len() < MOST_PROBLEMS {
+                            wanted.add(*section, name, fields);
+                        }
                     }
                     continue;
                 }
@@ -47,7 +50,9 @@ impl Wanted {
                 (Some(it), _) => format!("expected a map with each {} by its name", it.info().noun),
                 (None, _) => format!("is no section; there are {}", section_names().join(", ")),
             };
-            wanted.problems.push(StateProblem::new(&path, "", message));
+            if wanted.problems.len() < MOST_PROBLEMS {
+                wanted.problems.push(StateProblem::new(&path, "", message));
+            }
         }
         wanted
     }

@@ -1,24 +1,63 @@
 //! CSV with any delimiter (RFC 4180), read and written.
 
+use std::cell::Cell;
+use std::io::{self, Read};
+
 use csv::{ReaderBuilder, StringRecord, Terminator, WriterBuilder};
 
 use crate::TableError;
 use crate::sheet::{Collector, Sheet};
+
+/// The library keeps eight bytes for each cell of a row, also for an empty one.
+pub(crate) const MAX_ROW_MIB: usize = 1;
+
+/// A text that ends with an error once more than `left` bytes are read.
+struct Rationed<'a> {
+    text: &'a [u8],
+    left: &'a Cell<usize>,
+}
+
+impl Read for Rationed<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.text.read(buffer)?;
+        let left = self.left.get().checked_sub(count);
+        self.left.set(left.ok_or(io::ErrorKind::FileTooLarge)?);
+        Ok(count)
+    }
+}
 
 /// Reads a text whose lines end in line feeds. With the delimiter space, several spaces count as one.
 ///
 /// # Errors
 /// A limit is passed, or a quotation mark is not closed.
 pub fn read_delimited(text: &str, delimiter: u8) -> Result<Sheet, TableError> {
+    let left = Cell::new(MAX_ROW_MIB << 20);
     let mut reader = ReaderBuilder::new()
         .has_headers(false)
         .flexible(true)
         .delimiter(delimiter)
-        .from_reader(text.as_bytes());
+        .from_reader(Rationed {
+            text: text.as_bytes(),
+            left: &left,
+        });
     let (mut sheet, mut collector) = (Sheet::default(), Collector::default());
     let (mut record, mut start, mut line) = (StringRecord::new(), 0, 1);
-    // Nothing can fail: the text is UTF-8 and in memory, and rows may have any length.
-    while reader.read_record(&mut record).unwrap_or(false) {
+    let overlong = |start: usize, line: usize| {
+        let first = text
+            .get(start..)
+            .and_then(|it| it.lines().next())
+            .unwrap_or_default();
+        match first.matches('"').count() % 2 {
+            1 => TableError::OpenQuote(line),
+            _ => TableError::RowTooLong(line),
+        }
+    };
+    // Nothing else can fail: the text is UTF-8 and in memory.
+    while reader
+        .read_record(&mut record)
+        .map_err(|_| overlong(start, line))?
+    {
+        left.set(MAX_ROW_MIB << 20);
         let end = reader.position().byte() as usize;
         let with_empty_lines = text.get(start..end).unwrap_or_default();
         let written = with_empty_lines.trim_start_matches('\n');

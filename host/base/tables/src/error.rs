@@ -1,5 +1,6 @@
 //! Why a table cannot be read.
 
+use crate::delimited::MAX_ROW_MIB;
 use crate::sheet::{MAX_COLUMNS, MAX_ROWS, MAX_TEXT_MIB};
 use crate::workbook::{MAX_SHEETS, MAX_UNPACKED_MIB};
 
@@ -21,6 +22,15 @@ pub enum TableError {
     /// An xlsx is a ZIP archive.
     #[error("it unpacks to more than {MAX_UNPACKED_MIB} MiB, the limit for a workbook")]
     TooLargeUnpacked,
+    /// No spreadsheet writes such a file.
+    #[error("it unpacks to more than 100 times its size, which no workbook does")]
+    TooTightlyPacked,
+    /// The library keeps these whether or not a cell uses them.
+    #[error("it has more than {0} {1}, the limit for a workbook")]
+    TooMany(usize, &'static str),
+    /// The row with this number is too long to be split.
+    #[error("row {0} is longer than {MAX_ROW_MIB} MiB, the limit for a table")]
+    RowTooLong(usize),
     /// The rows after the one with this number would be a part of its cell.
     #[error("row {0} has a quotation mark that is not closed")]
     OpenQuote(usize),

@@ -5,7 +5,7 @@
 use std::io::{Cursor, Write as _};
 
 use zip::write::SimpleFileOptions;
-use zip::{CompressionMethod, ZipWriter};
+use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
 const RELATIONS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 
@@ -39,6 +39,22 @@ pub fn xlsx(sheets: &[(&str, &str)]) -> Vec<u8> {
     add("xl/sharedStrings.xml", "sst", &strings.concat());
     let listed = format!("<sheets>{listed}</sheets>");
     add("xl/workbook.xml", "workbook", &listed);
+    archive.finish().unwrap().into_inner()
+}
+
+/// An xlsx of one empty sheet, in which one part has this content.
+pub fn xlsx_with_part(name: &str, content: &[u8]) -> Vec<u8> {
+    let mut others = ZipArchive::new(Cursor::new(xlsx(&[("a", "")]))).unwrap();
+    let mut archive = ZipWriter::new(Cursor::new(Vec::new()));
+    for index in 0..others.len() {
+        let part = others.by_index(index).unwrap();
+        if part.name_raw() != name.as_bytes() {
+            archive.raw_copy_file(part).unwrap();
+        }
+    }
+    let options = SimpleFileOptions::default().compression_method(CompressionMethod::Deflated);
+    archive.start_file(name, options).unwrap();
+    archive.write_all(content).unwrap();
     archive.finish().unwrap().into_inner()
 }
 

@@ -14,6 +14,14 @@ pub(crate) const MAX_SHEETS: usize = 256;
 /// 100,000 rows of ten cells take about half of it.
 pub(crate) const MAX_UNPACKED_MIB: u64 = 128;
 
+/// The elements that the library keeps in memory before the first cell: how many there may be, and what they are.
+const COLLECTED: [(&str, usize, &str); 4] = [
+    ("si", 2_000_000, "shared strings"),
+    ("Relationship", 250_000, "links"),
+    ("definedName", 250_000, "named ranges"),
+    ("sheet", 250_000, "sheets"),
+];
+
 /// The format of a workbook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WorkbookFormat {
@@ -47,7 +55,14 @@ impl WorkbookFormat {
 }
 
 fn read_xlsx(bytes: &[u8]) -> Result<Vec<Sheet>, TableError> {
-    let unpacked = unpack(bytes, MAX_UNPACKED_MIB << 20)?;
+    let room = portolan_text::max_unpacked(bytes.len()) as u64;
+    let unpacked = match unpack(bytes, room.min(MAX_UNPACKED_MIB << 20)) {
+        Err(TableError::TooLargeUnpacked) if room < MAX_UNPACKED_MIB << 20 => {
+            Err(TableError::TooTightlyPacked)
+        }
+        unpacked => unpacked,
+    }?;
+    check_collections(&unpacked)?;
     let mut workbook = Xlsx::new(LimitedReader::new(&unpacked)).map_err(damaged)?;
     let mut sheets = empty_sheets(workbook.sheets_metadata())?;
     let mut collector = Collector::default();
@@ -64,6 +79,31 @@ fn read_xlsx(bytes: &[u8]) -> Result<Vec<Sheet>, TableError> {
         }
     }
     Ok(sheets)
+}
+
+/// Counts the elements of [`COLLECTED`] before the library does.
+fn check_collections(xml: &[u8]) -> Result<(), TableError> {
+    let mut counts = [0; COLLECTED.len()];
+    for tag in xml
+        .split(|byte| *byte == b'<')
+        .filter(|it| !it.starts_with(b"/"))
+    {
+        let name = tag
+            .split(|byte| b"/> \t\r\n".contains(byte))
+            .next()
+            .unwrap_or_default();
+        let local = name
+            .splitn(2, |byte| *byte == b':')
+            .last()
+            .unwrap_or_default();
+        for (count, (element, limit, what)) in counts.iter_mut().zip(COLLECTED) {
+            *count += usize::from(local == element.as_bytes());
+            if *count > limit {
+                return Err(TableError::TooMany(limit, what));
+            }
+        }
+    }
+    Ok(())
 }
 
 fn read_xls(bytes: &[u8]) -> Result<Vec<Sheet>, TableError> {

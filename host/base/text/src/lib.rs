@@ -6,17 +6,22 @@
 //! * `kind`: the kinds of text, with their size limits.
 //! * `read`: from a file or a stream to text.
 //! * `encoding`: UTF-16, and bytes that are not Unicode.
+//! * `json`: how much memory a JSON text would take. `growth`: how far a packed file may unpack.
 //! * `secret`: passwords and tokens, in which every character counts.
 
 #![forbid(unsafe_code)]
 
 mod encoding;
+mod growth;
+mod json;
 mod kind;
 mod read;
 mod secret;
 
+pub use growth::max_unpacked;
+pub use json::{MAX_TREE_BYTES, tree_bytes};
 pub use kind::Kind;
-pub use read::{decode, read, read_bytes};
+pub use read::{decode, read, read_at_most, read_bytes, read_component};
 pub use secret::SecretText;
 
 #[cfg(test)]

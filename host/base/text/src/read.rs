@@ -20,11 +20,27 @@ pub fn read(path: &Path, kind: Kind) -> io::Result<String> {
 /// # Errors
 /// The system's error, or [`ErrorKind::FileTooLarge`] as soon as the limit of the kind is passed.
 pub fn read_bytes(stream: impl Read, kind: Kind) -> io::Result<Vec<u8>> {
+    read_at_most(stream, kind.limit(), kind.name())
+}
+
+/// Reads the component of a plugin, up to 256 MiB.
+///
+/// # Errors
+/// As [`read_bytes`].
+pub fn read_component(path: &Path) -> io::Result<Vec<u8>> {
+    read_at_most(File::open(path)?, 256 << 20, "a component")
+}
+
+/// Reads at most `limit` bytes of anything. `name` says what it is, with its article.
+///
+/// # Errors
+/// As [`read_bytes`].
+pub fn read_at_most(stream: impl Read, limit: u64, name: &str) -> io::Result<Vec<u8>> {
     // A buffer that grows leaves copies behind. Secrets and keys fit into this one.
     let mut bytes = Vec::with_capacity(8192);
-    stream.take(kind.limit() + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > kind.limit() {
-        let (limit, name) = (kind.limit() >> 20, kind.name());
+    stream.take(limit + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > limit {
+        let limit = limit >> 20;
         let reason = format!("it is larger than {limit} MiB, the limit for {name}");
         return Err(io::Error::new(ErrorKind::FileTooLarge, reason));
     }

@@ -1,9 +1,9 @@
 //! A plugin in a sandbox of its own, bound to the account that the flags describe.
 
 use std::collections::BTreeMap;
+use std::env;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::{env, fs};
 
 use clap::Args;
 use portolan_commands::flags::{self, AccessFlags, CredentialSources};
@@ -59,7 +59,8 @@ pub(crate) fn sandbox(cache_dir: Option<PathBuf>) -> Result<Arc<Sandbox>, Author
 
 impl AccountFlags {
     pub(crate) async fn load(&self, sandbox: &Arc<Sandbox>) -> Result<Plugin, AuthorError> {
-        let component = fs::read(&self.file).map_err(AuthorError::file("read", &self.file))?;
+        let component = portolan_text::read_component(&self.file)
+            .map_err(AuthorError::file("read", &self.file))?;
         sandbox
             .load(component)
             .await

@@ -41,7 +41,8 @@ impl Pack {
             let text = portolan_text::read(&self.manifest, Kind::Json);
             text.map_err(AuthorError::file("read", &self.manifest))
         };
-        let mut component = fs::read(&self.file).map_err(AuthorError::file("read", &self.file))?;
+        let mut component = portolan_text::read_component(&self.file)
+            .map_err(AuthorError::file("read", &self.file))?;
         if wasmparser::Parser::is_core_wasm(&component) {
             let manifest = Manifest::parse(manifest()?.as_bytes());
             let world = manifest.map_err(AuthorError::component(&self.file))?.world;

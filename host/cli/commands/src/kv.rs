@@ -6,7 +6,6 @@ mod requests;
 mod transfer;
 mod watch;
 
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use clap::builder::NonEmptyStringValueParser;
@@ -259,8 +258,6 @@ async fn transact(session: &Session, file: &Path) -> Result<(), ClientError> {
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, ClientError> {
-    let mut bytes = Vec::new();
-    let read = input::open(file)?.read_to_end(&mut bytes);
-    read.map_err(input::unreadable(file))?;
-    Ok(bytes)
+    let read = portolan_text::read_at_most(input::open(file)?, 64 << 20, "a value");
+    read.map_err(input::unreadable(file))
 }

@@ -6,6 +6,9 @@ use std::str::FromStr;
 use crate::node::{Node, SyntaxError};
 use crate::{json, toml, yaml};
 
+/// A value takes a hundred bytes or more once it is read, however short it is.
+const MAX_VALUES: usize = 5_000_000;
+
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateFormat {
@@ -51,6 +54,12 @@ impl StateFormat {
 
     /// The documents of a text. Only YAML can have several.
     pub(crate) fn parse(self, text: &str, file: usize) -> Result<Vec<Node>, SyntaxError> {
+        let marks = text.bytes().filter(|byte| b",[{\n".contains(byte));
+        if marks.count() > MAX_VALUES {
+            let message =
+                format!("it has more than {MAX_VALUES} lines and values, the limit for one file");
+            return Err(SyntaxError::new(1, message));
+        }
         match self {
             Self::Yaml => yaml::parse(text, file),
             Self::Json => Ok(vec![json::parse(text, file)?]),

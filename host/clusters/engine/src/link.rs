@@ -1,6 +1,7 @@
 //! Connections to nodes: one per node, shared by all callers and made again after it breaks. If an idle
 //! connection broke because the node restarted, the next command replaces it without an error.
 
+mod limited;
 mod socket;
 
 use std::collections::HashMap;
@@ -10,12 +11,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use redis::aio::MultiplexedConnection;
 use redis::{
-    AsyncConnectionConfig, Client, Cmd, ConnectionAddr, ErrorKind, FromRedisValue,
-    IntoConnectionInfo, Pipeline, RedisConnectionInfo, RedisError, RedisResult, ServerErrorKind,
+    AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, Pipeline, RedisConnectionInfo,
+    RedisError, RedisResult, ServerErrorKind,
 };
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use self::limited::{Limited, Unanswered};
 pub(crate) use self::socket::{has_ended, is_silent, wait_for_close};
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError};
@@ -53,8 +55,9 @@ struct CachedConnection {
     connection: MultiplexedConnection,
     /// When the first request after its last answer was sent.
     unanswered_since: Mutex<Option<Instant>>,
-    /// Reads and writes a connection over TLS. One in clear owns such a task itself.
-    _driver: Option<AbortOnDropHandle<()>>,
+    unanswered: Unanswered,
+    /// Reads and writes the connection.
+    _driver: AbortOnDropHandle<()>,
 }
 
 impl CachedConnection {
@@ -201,7 +204,12 @@ impl NodeConnections {
             link.unanswered_since
                 .lock()
                 .get_or_insert_with(Instant::now);
+            match query {
+                Query::One(command) => link.unanswered.expect(command),
+                Query::All(all) => all.cmd_iter().for_each(|it| link.unanswered.expect(it)),
+            }
             let answer = query.send(&mut link.connection.clone()).await;
+            link.unanswered.reset();
             *link.unanswered_since.lock() = None;
             match answer {
                 Err(error) if error.is_connection_dropped() && attempts < ATTEMPTS => attempts += 1,
@@ -259,38 +267,15 @@ impl NodeConnections {
         let config = AsyncConnectionConfig::new()
             .set_connection_timeout(Some(CONNECT_TIMEOUT))
             .set_response_timeout(Some(self.answer_timeout));
-        let stream = match &node.tls {
-            Some(tls) => {
-                let opened = timeout(CONNECT_TIMEOUT, socket::open_tls(tls, &node.addr)).await;
-                Some(opened.unwrap_or_else(|late| Ok(Err(late.into())))?)
-            }
-            None => None,
-        };
+        let opened = timeout(CONNECT_TIMEOUT, socket::open(node)).await;
+        let stream = opened.unwrap_or_else(|late| Ok(Err(late.into())))?;
         let made = async {
-            let (mut connection, _driver) = match stream {
-                Some(stream) => {
-                    let made =
-                        MultiplexedConnection::new_with_config(&login, Box::new(stream?), config);
-                    let (connection, driver) = timeout(CONNECT_TIMEOUT, made)
-                        .await
-                        .map_err(std::io::Error::from)??;
-                    (
-                        connection,
-                        Some(AbortOnDropHandle::new(tokio::spawn(driver))),
-                    )
-                }
-                None => {
-                    let addr = ConnectionAddr::Tcp(node.addr.host().to_owned(), node.addr.port());
-                    let client =
-                        Client::open(addr.into_connection_info()?.set_redis_settings(login))?;
-                    (
-                        client
-                            .get_multiplexed_async_connection_with_config(&config)
-                            .await?,
-                        None,
-                    )
-                }
-            };
+            let unanswered = Unanswered::default();
+            let stream = Limited(stream?, unanswered.clone());
+            let made = MultiplexedConnection::new_with_config(&login, stream, config);
+            let made = timeout(CONNECT_TIMEOUT, made).await;
+            let (mut connection, driver) = made.map_err(std::io::Error::from)??;
+            let _driver = AbortOnDropHandle::new(tokio::spawn(driver));
             let named = match &self.client_name {
                 Some(name) => {
                     command(&["CLIENT", "SETNAME", name])
@@ -306,6 +291,7 @@ impl NodeConnections {
                     access: node.clone(),
                     connection,
                     unanswered_since: Mutex::default(),
+                    unanswered,
                     _driver,
                 }),
             }

@@ -77,7 +77,7 @@ impl Downloader {
         let file = tokio::time::timeout(self.timeout, file)
             .await
             .map_err(overdue)??;
-        let read = tokio::task::spawn_blocking(move || options.read(file)).await;
+        let read = crate::reader::read(options, file).await;
         let read = read.map_err(|_| "the file cannot be read".to_owned())?;
         read.map_err(|error| match error.row() {
             Some(row) => format!(

@@ -13,6 +13,7 @@ mod current;
 mod download;
 mod error;
 mod line_data;
+mod reader;
 mod schedule;
 mod settings;
 mod source;

@@ -150,7 +150,7 @@ impl LineData {
     ) -> Result<LineSourceView, LineDataError> {
         check_name(name)?;
         let options = read_options(import.line.as_ref(), import.invert)?;
-        let networks = compute(move || options.read(file)).await?;
+        let networks = crate::reader::read(options, file).await.map_err(abnormal)?;
         let networks = networks.map_err(|error| LineDataError::invalid("body", error))?;
         let version = Version::of(&networks, now_ms());
         if version.count() == 0 {
@@ -323,5 +323,9 @@ async fn compute<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, LineDataError> {
     let result = tokio::task::spawn_blocking(work).await;
-    result.map_err(|_| LineDataError::Unavailable("the work on line data has ended abnormally"))
+    result.map_err(abnormal)
+}
+
+fn abnormal(_: tokio::task::JoinError) -> LineDataError {
+    LineDataError::Unavailable("the work on line data has ended abnormally")
 }

@@ -3,6 +3,7 @@
 use std::io::Read as _;
 
 use flate2::read::MultiGzDecoder;
+use portolan_text::max_unpacked;
 
 use crate::error::NetworksError;
 use crate::read::MAX_FILE_BYTES;
@@ -20,11 +21,17 @@ pub(crate) fn unpack(mut bytes: Vec<u8>) -> Result<Vec<u8>, NetworksError> {
     }
     if bytes.starts_with(GZIP) {
         let mut plain = Vec::new();
-        let mut stream = MultiGzDecoder::new(&bytes[..]).take(MAX_FILE_BYTES as u64 + 1);
+        let limit = max_unpacked(bytes.len()).min(MAX_FILE_BYTES);
+        let mut stream = MultiGzDecoder::new(&bytes[..]).take(limit as u64 + 1);
         let read = stream.read_to_end(&mut plain);
         read.map_err(|error| {
             NetworksError::new(format!("its gzip is damaged or cut short: {error}"))
         })?;
+        if plain.len() > limit && limit < MAX_FILE_BYTES {
+            let reason =
+                "it unpacks to more than 100 times its size, which no list of networks does";
+            return Err(NetworksError::new(reason));
+        }
         bytes = plain;
     }
     if bytes.len() > MAX_FILE_BYTES {

@@ -22,6 +22,9 @@ const SHAPE: &str = "write `first|last|country|province|city|ISP|code`";
 /// What stands for the country of addresses that are nowhere.
 const NOWHERE: [&str; 6] = ["", "0", "Reserved", "保留", "保留地址", "内网IP"];
 
+/// How many places are remembered with their lines.
+const MAX_PLACES: usize = 100_000;
+
 pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksError> {
     let mut known = HashMap::new();
     let mut width = None;
@@ -35,6 +38,9 @@ pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksEr
             return Err(wrong(format!(
                 "it has {fields} fields, not {expected}; {SHAPE}"
             )));
+        }
+        if known.len() > MAX_PLACES {
+            known.clear();
         }
         if let Some(line) = known.entry(place).or_insert_with(|| line_of(place)) {
             networks.add(range, line)?;

@@ -9,6 +9,12 @@ use ipnet::IpNet;
 use portolan_dns::LineCode;
 
 use crate::error::quoted;
+use crate::packed::MAX_NETWORKS;
+
+/// The longest row of any text with networks.
+const MAX_ROW_MIB: usize = 1;
+/// Reading ends at this many wrong rows.
+const MAX_WRONG: usize = 100_000;
 
 /// A network on a line.
 pub type ListEntry = (LineCode, IpNet);
@@ -28,12 +34,22 @@ impl LineList {
     /// Parses a file. `line` is given if it is the file of one line.
     pub fn parse(text: &str, line: Option<&LineCode>) -> Self {
         let (mut list, mut wrong) = (Self::default(), 0);
+        if let Some((row, fault)) = overlong_row(text) {
+            (list.wrong_row, list.fault) = (Some(row), Some(fault));
+            return list;
+        }
         let rows = (1..)
             .zip(text.lines())
             .skip_while(|(_, row)| is_heading(row));
         for (number, row) in rows.map(|(number, row)| (number, words(row))) {
             if row.is_empty() {
                 continue;
+            }
+            if wrong == MAX_WRONG || list.entries.len() > MAX_NETWORKS {
+                list.wrong_row.get_or_insert(number);
+                list.fault
+                    .get_or_insert_with(|| format!("it has more than {MAX_NETWORKS} networks"));
+                break;
             }
             match entries(&row, line) {
                 Ok(entries) => list.entries.extend(entries),
@@ -52,6 +68,15 @@ impl LineList {
         }
         list
     }
+}
+
+/// The number of the first row that is too long to be split, and that fault.
+pub(crate) fn overlong_row(text: &str) -> Option<(usize, String)> {
+    let number = 1 + text.lines().position(|row| row.len() > MAX_ROW_MIB << 20)?;
+    Some((
+        number,
+        format!("line {number}: it is longer than {MAX_ROW_MIB} MiB"),
+    ))
 }
 
 /// A line code, with or without a colon after it.
@@ -90,8 +115,12 @@ fn words(row: &str) -> Vec<&str> {
     let mut words = fields.next().unwrap_or_default();
     // Spreadsheets separate their fields by semicolons, too.
     let is_common = |word| line_code(word).is_ok_and(|it| it.is_known());
+    let (mut has_code, mut looked_at) = (false, 0);
     for field in fields {
-        let has_code = words.iter().any(|word| network(word).is_none());
+        has_code |= words[looked_at..]
+            .iter()
+            .any(|word| network(word).is_none());
+        looked_at = words.len();
         let is_data = field
             .iter()
             .all(|word| network(word).is_some() || !has_code && is_common(word));

@@ -8,7 +8,7 @@ use portolan_dns::{Family, LineCode};
 
 use crate::error::NetworksError;
 use crate::list::ListEntry;
-use crate::packed::{MAX_NETWORKS, PackedNetworks};
+use crate::packed::{MAX_LINES, MAX_NETWORKS, PackedNetworks};
 use crate::range::{AddressRange, highest, index};
 use crate::read::LineFormat;
 
@@ -83,7 +83,12 @@ impl Networks {
             return Err(NetworksError::new(reason));
         }
         self.push(range, line);
-        Ok(())
+        match self.lines.len() > MAX_LINES {
+            true => Err(NetworksError::new(format!(
+                "it has more than {MAX_LINES} lines"
+            ))),
+            false => Ok(()),
+        }
     }
 
     /// The same, but a range that continues the last one on the same line becomes a part of it.

@@ -29,7 +29,7 @@ const FORMATS: [LineFormat; 4] = [
 /// The most networks in one source, and in all of them together.
 pub const MAX_NETWORKS: usize = 4_000_000;
 /// The most lines in one source.
-const MAX_LINES: usize = 1_000;
+pub(crate) const MAX_LINES: usize = 1_000;
 /// The most networks of one source at one address. All prefixes of an IPv6 address are 129.
 const MAX_DEPTH: usize = 200;
 

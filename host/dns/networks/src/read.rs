@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::archive::unpack;
 use crate::error::NetworksError;
-use crate::list::LineList;
+use crate::list::{LineList, overlong_row};
 use crate::networks::Networks;
 use crate::packed::{PackedNetworks, SIGNATURE};
 use crate::{delegated, ip2region, mmdb};
@@ -95,6 +95,9 @@ impl ReadOptions {
             let reason = "it is a web page; take the address of the raw file";
             return Err(NetworksError::new(reason));
         }
+        if let Some((row, fault)) = overlong_row(&text) {
+            return Err(NetworksError::with_row(fault, Some(row)));
+        }
         let (format, text) = match table_format(&text) {
             Some((format, separator)) => (format, with_bars(text, separator)),
             None => (LineFormat::List, text),
@@ -173,8 +176,11 @@ fn table_format(text: &str) -> Option<(LineFormat, char)> {
 
 /// A table as it is published, whatever a spreadsheet has made of it.
 fn with_bars(text: String, separator: char) -> String {
-    match separator == '|' && !text.contains('"') {
-        true => text,
-        false => text.replace('"', "").replace(separator, "|"),
+    // In place, because it may be large. Both marks are ASCII, so it stays UTF-8.
+    let mut bytes = text.into_bytes();
+    bytes.retain(|byte| *byte != b'"');
+    for byte in bytes.iter_mut().filter(|it| char::from(**it) == separator) {
+        *byte = b'|';
     }
+    String::from_utf8(bytes).unwrap_or_default()
 }

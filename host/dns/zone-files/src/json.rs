@@ -2,15 +2,19 @@
 
 use portolan_dns::{DomainName, InvalidValue, RecordType, ZoneName};
 use portolan_records::RecordSpec;
+use portolan_text::{MAX_TREE_BYTES, tree_bytes};
 use serde_json::Value;
 
 use crate::DesiredSet;
 use crate::file_records::{FileRecords, FileSet};
 use crate::note::Place;
-use crate::read::ReadOptions;
+use crate::read::{MAX_ENTRIES, ReadOptions, too_many};
 
 pub(crate) fn read_json(text: &str, options: ReadOptions<'_>) -> Result<FileRecords, InvalidValue> {
     let zone = options.zone;
+    if tree_bytes(text.as_bytes()) > MAX_TREE_BYTES {
+        return Err(too_many());
+    }
     let document = serde_json::from_str::<Value>(text);
     let document = document.map_err(|error| format!("not JSON: {error}"))?;
     let named = document["zone"].as_str();
@@ -19,6 +23,9 @@ pub(crate) fn read_json(text: &str, options: ReadOptions<'_>) -> Result<FileReco
     }
     let items = document.as_array().or(document["records"].as_array());
     let items = items.ok_or("this JSON is not an export of Portolan: it has no list `records`")?;
+    if items.len() > MAX_ENTRIES {
+        return Err(too_many());
+    }
     let mut file = FileRecords {
         is_complete: named.is_some(),
         ..FileRecords::default()

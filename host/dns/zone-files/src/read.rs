@@ -11,6 +11,16 @@ use crate::json::read_json;
 use crate::table::{NO_HEADER, delimited_sheet, read_sheets, resembles_table};
 use crate::zone_file::read_zone_file;
 
+/// The most records of a JSON document, and the most lines of a zone file that is not larger for them.
+pub(crate) const MAX_ENTRIES: usize = 500_000;
+/// A large zone file may have a line for so many bytes. Signed zones have many lines for each record.
+const LINE_BYTES: usize = 32;
+
+pub(crate) fn too_many() -> InvalidValue {
+    format!("it has more than {MAX_ENTRIES} entries, the limit for one import; import it in parts")
+        .into()
+}
+
 /// Why nothing of a file can be imported. The caller adds the name of the file.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
@@ -57,6 +67,10 @@ pub(crate) fn read_file(
     }
     if let Some(sheet) = delimited_sheet(&text) {
         return Ok(read_sheets(&[sheet?], options)?);
+    }
+    let lines = text.lines().filter(|line| !line.trim().is_empty());
+    if lines.count() > MAX_ENTRIES.max(bytes.len() / LINE_BYTES) {
+        return Err(too_many().into());
     }
     let file = decode(bytes.to_vec(), Kind::Zone).map(|text| read_zone_file(&text, options));
     if !file.as_ref().is_ok_and(|file| !file.sets.is_empty()) && resembles_table(&text) {

@@ -20,7 +20,8 @@ pub fn entries_in(directory: &Path) -> Result<Vec<IndexEntry>, IndexError> {
         let relative = file.strip_prefix(directory).ok().and_then(Path::to_str);
         let relative = relative.ok_or_else(|| wrong(&file, "its name is not UTF-8"))?;
         let url = Location::of(relative).map_err(|reason| wrong(&file, reason))?;
-        let component = fs::read(&file).map_err(|error| wrong(&file, error))?;
+        let component =
+            portolan_text::read_component(&file).map_err(|error| wrong(&file, error))?;
         let plugin = inspect(&component);
         let plugin = plugin.map_err(|error| wrong(&file, format!("it is no plugin: {error}")))?;
         Ok(IndexEntry::new(&plugin, Digest::of(&component), url))

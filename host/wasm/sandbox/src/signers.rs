@@ -1,6 +1,6 @@
 //! Whose signatures a component needs.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
@@ -37,7 +37,7 @@ impl Package {
             }
         };
         Ok(Self {
-            component: fs::read(component)?,
+            component: portolan_text::read_component(component)?,
             signature,
         })
     }

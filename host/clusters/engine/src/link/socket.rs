@@ -4,8 +4,9 @@ use std::future::pending;
 use std::io;
 use std::time::Duration;
 
+use futures_util::future::select_ok;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::client::TlsStream;
 
@@ -23,7 +24,13 @@ const ACCEPT_TIMEOUT: Duration = Duration::from_millis(500);
 const MAX_LINE: u64 = 1_024;
 
 async fn dial(addr: &NodeAddr) -> io::Result<TcpStream> {
-    TcpStream::connect((addr.host(), addr.port())).await
+    // All of a name's addresses at once: one of them may drop its packets.
+    let addresses = lookup_host((addr.host(), addr.port())).await?;
+    let attempts = Vec::from_iter(addresses.map(|it| Box::pin(TcpStream::connect(it))));
+    match attempts.is_empty() {
+        true => Err(io::ErrorKind::AddrNotAvailable.into()),
+        false => Ok(select_ok(attempts).await?.0),
+    }
 }
 
 async fn read_line(stream: impl AsyncRead + Unpin) -> io::Result<String> {
@@ -41,6 +48,19 @@ async fn ping(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<Str
     // A server that has hung up may have said why, so the read tells more than a failed write.
     let _ = stream.write_all(b"PING\r\n").await;
     read_line(stream).await
+}
+
+/// A connection to a node, in clear or over TLS.
+pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+/// Connects as the node expects. The errors are those of [`open_tls`].
+pub(super) async fn open(node: &NodeAccess) -> Result<io::Result<Box<dyn Stream>>, NodeError> {
+    Ok(match &node.tls {
+        Some(tls) => open_tls(tls, &node.addr).await?.map(|it| Box::new(it) as _),
+        None => dial(&node.addr).await.map(|it| Box::new(it) as _),
+    })
 }
 
 /// Connects over TLS. The inner error is one of the connection, and says nothing about the server.

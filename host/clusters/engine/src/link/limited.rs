@@ -1,0 +1,81 @@
+//! A limit on what a node sends before an answer is complete. The library would read an answer of any length.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::task::{Context, Poll, ready};
+
+use redis::{Arg, Cmd};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// The longest answer, in MiB. Parsed, it can take sixteen times as much.
+const MAX_ANSWER: usize = 16;
+/// The same once the connection has asked for users' values, with these commands.
+const MAX_VALUES: usize = 2_048;
+const OF_VALUES: [&[u8]; 2] = [b"DUMP", b"POLLUPDATES"];
+
+/// How many bytes have arrived since the last whole answer, and whether values were asked for.
+#[derive(Clone, Default)]
+pub(super) struct Unanswered(Arc<(AtomicUsize, AtomicBool)>);
+
+impl Unanswered {
+    pub(super) fn expect(&self, command: &Cmd) {
+        let name = command.args_iter().next();
+        if matches!(name, Some(Arg::Simple(name)) if OF_VALUES.contains(&name)) {
+            self.0.1.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn reset(&self) {
+        self.0.0.store(0, Ordering::Relaxed);
+    }
+
+    fn add(&self, bytes: usize) -> io::Result<()> {
+        let (arrived, has_values) = &*self.0;
+        let limit = if has_values.load(Ordering::Relaxed) {
+            MAX_VALUES
+        } else {
+            MAX_ANSWER
+        };
+        if arrived.fetch_add(bytes, Ordering::Relaxed) <= limit << 20 {
+            return Ok(());
+        }
+        let reason = format!("its answer is longer than {limit} MiB");
+        Err(io::Error::new(io::ErrorKind::InvalidData, reason))
+    }
+}
+
+/// A connection that breaks beyond the limit.
+pub(super) struct Limited<S>(pub(super) S, pub(super) Unanswered);
+
+impl<S: AsyncRead + Unpin> AsyncRead for Limited<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        ready!(Pin::new(&mut self.0).poll_read(cx, buffer))?;
+        let added = self.1.add(buffer.filled().len() - before);
+        Poll::Ready(added.inspect_err(|_| buffer.set_filled(before)))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Limited<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}
