@@ -82,7 +82,10 @@ impl DesiredError {
             | Self::Dnssec(DnssecError::Conflict(_) | DnssecError::NotServed(_))
             | Self::LineData(LineDataError::Conflict(_))
             | Self::Shards(
-                ShardsError::NotFound(_) | ShardsError::Conflict(_) | ShardsError::Policy(_),
+                ShardsError::NotFound(_)
+                | ShardsError::Conflict(_)
+                | ShardsError::OtherCluster { .. }
+                | ShardsError::Policy(_),
             )
             | Self::Sites(SitesError::NotFound(_) | SitesError::Conflict(_))
             | Self::Plugins(

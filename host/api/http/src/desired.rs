@@ -7,7 +7,6 @@ use portolan_api_types::Via;
 use portolan_api_types::desired::{PATH, StateDiff, StateExport, StateRequest};
 use portolan_desired::DesiredState;
 use serde_json::{Value, json};
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::identity::Client;
 use crate::json::{self, Json};
@@ -22,9 +21,6 @@ const LIMIT: usize = 96 << 20;
 const REPORTED: [&str; 4] = ["webhook", "hook", "credential", "window"];
 /// How many changes of an apply the audit names.
 const NAMED: usize = 20;
-/// A state takes many times its size in memory, so those above this size are worked on one after the other.
-const LARGE: usize = 4 << 20;
-static LARGE_STATES: Semaphore = Semaphore::const_new(1);
 
 #[inline]
 pub(crate) fn routes() -> Vec<Route> {
@@ -74,19 +70,9 @@ fn check_any(client: &Client, verb: Verb) -> Result<(), ApiError> {
     }
 }
 
-/// The request, and for a large one its turn.
-async fn read(
-    client: &Client,
-    verb: Verb,
-    request: Request,
-) -> Result<(StateRequest, Option<SemaphorePermit<'static>>), ApiError> {
+async fn read(client: &Client, verb: Verb, request: Request) -> Result<StateRequest, ApiError> {
     check_any(client, verb)?;
-    let body = json::read(request, LIMIT).await?;
-    let turn = match body.len() > LARGE {
-        true => LARGE_STATES.acquire().await.ok(),
-        false => None,
-    };
-    Ok((json::parse(&body, "")?, turn))
+    json::parse(&json::read(request, LIMIT).await?, "")
 }
 
 async fn export(State(state): Shared, client: Client) -> Result<Json<StateExport>, ApiError> {
@@ -99,7 +85,7 @@ async fn diff(
     client: Client,
     request: Request,
 ) -> Result<Json<StateDiff>, ApiError> {
-    let (request, _turn) = read(&client, Verb::Read, request).await?;
+    let request = read(&client, Verb::Read, request).await?;
     Ok(Json(desired(&state).diff(&client.identity, request).await?))
 }
 
@@ -108,7 +94,7 @@ async fn apply(
     client: Client,
     request: Request,
 ) -> Result<Json<StateDiff>, ApiError> {
-    let (request, _turn) = read(&client, Verb::Write, request).await?;
+    let request = read(&client, Verb::Write, request).await?;
     client.came_via(Via::Apply);
     let applied = desired(&state).apply(&client.identity, request).await?;
     for change in applied

@@ -35,6 +35,17 @@ pub struct ApiError {
     /// The oldest revision from which a watch can begin.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest: Option<u64>,
+    /// What some clients are told instead.
+    #[serde(skip)]
+    pub(crate) fuller: Option<Box<FullerError>>,
+}
+
+/// An error that names a cluster. It is in the extensions of the response, and takes its place if the client may read
+/// that cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct FullerError {
+    pub(crate) cluster: String,
+    pub(crate) error: ApiError,
 }
 
 impl ApiError {
@@ -47,6 +58,7 @@ impl ApiError {
             at: None,
             field: None,
             oldest: None,
+            fuller: None,
         }
     }
 
@@ -92,6 +104,9 @@ impl ApiError {
 
     fn head(&self, mut response: Response) -> Response {
         response.extensions_mut().insert(ErrorCode(self.code));
+        if let Some(fuller) = &self.fuller {
+            response.extensions_mut().insert(FullerError::clone(fuller));
+        }
         let headers = response.headers_mut();
         // The same request may succeed in a moment.
         if let StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS = self.status {

@@ -53,6 +53,7 @@ enum Item {
 pub(crate) struct Admitted {
     pub(crate) permit: Option<Permit>,
     pub(crate) identity: Identity,
+    pub(crate) is_change: bool,
     /// None for a read that the audit does not record.
     pub(crate) supervisor: Option<Arc<Supervisor>>,
 }
@@ -113,6 +114,7 @@ impl Guard {
             return Ok(Admitted {
                 permit,
                 identity: Identity::nobody(),
+                is_change: false,
                 supervisor: None,
             });
         }
@@ -124,6 +126,7 @@ impl Guard {
             return Ok(Admitted {
                 permit: None,
                 identity: Identity::nobody(),
+                is_change: false,
                 supervisor: None,
             });
         }
@@ -166,6 +169,7 @@ impl Guard {
         Ok(Admitted {
             permit: Some(permit),
             identity,
+            is_change: verb == Verb::Write,
             supervisor,
         })
     }

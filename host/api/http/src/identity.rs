@@ -9,8 +9,8 @@ use base64::engine::general_purpose::STANDARD;
 use http::request::Parts;
 use http::{Extensions, header};
 use portolan_access::{
-    Access, BodyBudget, Credentials, Identity, IdentityKind, LoginError, Permit, Scope,
-    TOKEN_PREFIX, Target, Verb,
+    Access, Credentials, Identity, IdentityKind, LoginError, MemoryUse, Permit, RequestMemory,
+    Scope, TOKEN_PREFIX, Target, Verb,
 };
 use portolan_api_types::Via;
 use serde::Serialize;
@@ -18,6 +18,7 @@ use serde_json::json;
 
 use crate::ApiError;
 use crate::connection::Connection;
+use crate::memory::{self, SHORT};
 use crate::openapi::Argument;
 use crate::supervisor::Supervisor;
 
@@ -26,8 +27,8 @@ use crate::supervisor::Supervisor;
 pub(crate) struct Client {
     pub(crate) identity: Identity,
     pub(crate) address: Option<IpAddr>,
-    /// The room that its bodies share.
-    pub(crate) room: Option<BodyBudget>,
+    /// The memory of its request.
+    pub(crate) memory: Option<RequestMemory>,
     /// None for a read that the audit does not record.
     pub(crate) supervisor: Option<Arc<Supervisor>>,
 }
@@ -41,7 +42,7 @@ impl Client {
         Self {
             identity,
             address,
-            room: permit.and_then(Permit::room).cloned(),
+            memory: permit.and_then(Permit::memory).cloned(),
             supervisor: None,
         }
     }
@@ -55,6 +56,29 @@ impl Client {
     /// Decides on something that the guard could not see, because it stands in the body.
     pub(crate) fn may(&self, scope: Scope, verb: Verb, target: Target<'_>) -> Result<(), ApiError> {
         Ok(self.identity.may(scope, verb, target)?)
+    }
+
+    /// Waits until there is room for the handler to build so many bytes.
+    pub(crate) async fn reserve(&self, bytes: usize) -> Result<(), ApiError> {
+        let memory = self.memory.as_ref().filter(|_| bytes > SHORT);
+        memory::take(memory, MemoryUse::Built, bytes).await
+    }
+
+    /// The same for reading a file. The readers' own limits keep what is packed within the share.
+    pub(crate) async fn reserve_for_file(&self, file: &[u8]) -> Result<(), ApiError> {
+        const GROWTH: usize = 128;
+        // The rest is for the client's other requests.
+        let share = self
+            .memory
+            .as_ref()
+            .map_or(0, |it| it.share(MemoryUse::Built) / 4 * 3);
+        let is_packed = matches!(file, [b'P', b'K', ..] | [0x1f, 0x8b, ..]);
+        let bytes = if is_packed {
+            share
+        } else {
+            share.min(GROWTH * file.len())
+        };
+        self.reserve(bytes).await
     }
 
     /// Tells the histories of zones what the request does as a whole.

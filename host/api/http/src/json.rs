@@ -3,13 +3,14 @@
 //! Malformed JSON is 400 with line and column. JSON of the wrong shape is 422 with what was expected. The
 //! `Content-Type` is ignored: `curl -d` declares a form, and the routes accept only JSON anyway.
 
+use std::marker::PhantomData;
 use std::time::Duration;
 
 use axum::extract::{FromRequest, Request};
 use axum::response::{IntoResponse, Response};
-use futures_util::TryFutureExt as _;
+use bytes::Bytes;
 use http::StatusCode;
-use portolan_text::{Kind, decode};
+use portolan_text::{Kind, decode, tree_bytes};
 use portolan_types::Objects;
 use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -20,10 +21,12 @@ use crate::ApiError;
 pub(crate) use crate::answer::{answer, exact, raw};
 use crate::identity::Client;
 use crate::openapi::{Argument, Operation, Reply};
-use crate::upload::{Received, receive};
+use crate::upload::receive;
 
 /// The largest body of a native route.
 const NATIVE_LIMIT: usize = 4 << 20;
+/// A body of at most this many bytes cannot become much when it is parsed.
+const UNWEIGHED: usize = 512;
 /// If a body takes longer than this, its client's right is confirmed again.
 const SLOW: Duration = Duration::from_millis(100);
 
@@ -46,6 +49,27 @@ impl<T: Serialize> IntoResponse for Json<T> {
     }
 }
 
+/// 200, with the JSON of a `T` that is written already.
+pub(crate) struct Encoded<T>(Response, PhantomData<fn() -> T>);
+
+impl<T: Serialize> Encoded<T> {
+    pub(crate) fn of(value: &T) -> Self {
+        Self(answer(StatusCode::OK, value), PhantomData)
+    }
+}
+
+impl<T> IntoResponse for Encoded<T> {
+    fn into_response(self) -> Response {
+        self.0
+    }
+}
+
+impl<T: JsonSchema> Reply for Encoded<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.answers::<T>(200);
+    }
+}
+
 impl<T: JsonSchema> Argument for Json<T> {
     fn describe(operation: &mut Operation<'_>) {
         operation.takes::<T>();
@@ -58,37 +82,44 @@ impl<T: JsonSchema> Reply for Json<T> {
     }
 }
 
-/// The request's body, at most `limit` bytes of it, as UTF-8 without a byte order mark.
+/// The request's body, at most `limit` bytes of it, as UTF-8 without a byte order mark. It returns once there is room
+/// to parse it.
 pub(crate) fn read(
     request: Request,
     limit: usize,
-) -> impl Future<Output = Result<Received, ApiError>> {
-    read_exactly(request, limit).map_ok(as_utf8)
-}
-
-fn as_utf8(received: Received) -> Received {
-    // Plain JSON, which nearly all bodies are, begins with ASCII. It is not copied.
-    if !matches!(*received, [0 | 0x80..=0xff, ..] | [_, 0, ..]) {
-        return received;
-    }
-    // What is not text stays as it is, and the parser says where it is wrong.
-    match decode(received.to_vec(), Kind::Json) {
-        Ok(text) => received.replaced_by(text.into()),
-        Err(_) => received,
-    }
+) -> impl Future<Output = Result<Bytes, ApiError>> {
+    read_as(request, limit, true)
 }
 
 /// The same byte for byte, for a body that is not JSON.
 pub(crate) fn read_exactly(
+    request: Request,
+    limit: usize,
+) -> impl Future<Output = Result<Bytes, ApiError>> {
+    read_as(request, limit, false)
+}
+
+fn read_as(
     mut request: Request,
     limit: usize,
-) -> impl Future<Output = Result<Received, ApiError>> {
+    is_json: bool,
+) -> impl Future<Output = Result<Bytes, ApiError>> {
     let client = request.extensions_mut().remove::<Client>();
     let body = request.into_body();
     async move {
         let supervisor = client.as_ref().and_then(|it| it.supervisor.as_ref());
         let supervised = supervisor.map(|supervisor| (supervisor, Instant::now()));
-        let received = receive(body, limit, client.as_ref()).await?;
+        let memory = client.as_ref().and_then(|it| it.memory.as_ref());
+        let mut received = receive(body, limit, memory).await?;
+        if is_json {
+            received = as_utf8(received);
+        }
+        if let Some(client) = client
+            .as_ref()
+            .filter(|_| is_json && received.len() > UNWEIGHED)
+        {
+            client.reserve(tree_bytes(&received)).await?;
+        }
         // Otherwise a client could hold the end of its body back until its token is revoked.
         if let Some((supervisor, began)) = supervised
             && began.elapsed() > SLOW
@@ -97,6 +128,15 @@ pub(crate) fn read_exactly(
         }
         Ok(received)
     }
+}
+
+fn as_utf8(received: Bytes) -> Bytes {
+    // Plain JSON, which nearly all bodies are, begins with ASCII. It is not copied.
+    if !matches!(*received, [0 | 0x80..=0xff, ..] | [_, 0, ..]) {
+        return received;
+    }
+    // What is not text stays as it is, and the parser says where it is wrong.
+    decode(received.to_vec(), Kind::Json).map_or(received, Bytes::from)
 }
 
 /// Parses a body. `expected` describes the body that the route takes, in words or by example, for the error

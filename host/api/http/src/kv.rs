@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::identity::Client;
 use crate::json::{self, Json};
+use crate::memory::SHORT;
 use crate::openapi::Operation;
 use crate::params::{Freshness, Names, Params, set_etag};
 use crate::preconditions::Preconditions;
@@ -25,6 +26,8 @@ use crate::{ApiError, ApiState, Shared, sse};
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const BINARY: &str = "application/octet-stream";
+/// About how many bytes of memory a byte of a value takes until it is JSON.
+pub(crate) const ENCODED: usize = 3;
 const USUAL_PAGE: usize = 1_000;
 const LARGEST_PAGE: usize = 10_000;
 
@@ -84,6 +87,11 @@ pub(crate) async fn list(
         consistency: query.consistency,
     };
     let page = state.kv.list(listing).await?;
+    let sent =
+        |it: &portolan_kv::Item| it.key.len() + if query.keys_only { 0 } else { it.value.len() };
+    client
+        .reserve(ENCODED * page.items.iter().map(sent).sum::<usize>())
+        .await?;
     let items = page.items.into_iter();
     Ok(Json(Page {
         revision: page.revision,
@@ -102,7 +110,15 @@ pub(crate) async fn get(
     conditions: Preconditions,
 ) -> Result<Response, ApiError> {
     client.may(Scope::Keys, Verb::Read, Target::One(&key))?;
-    let item = state.kv.get(&key, consistency).await?;
+    let mut item = state.kv.get(&key, consistency).await?;
+    if let Some(length) = item
+        .take_if(|it| it.value.len() > SHORT)
+        .map(|it| it.value.len())
+    {
+        // It does not keep a value alive while it waits.
+        client.reserve(length).await?;
+        item = state.kv.get(&key, Consistency::Stale).await?;
+    }
     let Some(item) = item else {
         // Only now: a key may be older than the limit.
         check_length(&state, &key)?;

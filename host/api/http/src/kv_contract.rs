@@ -1,14 +1,13 @@
 //! The KV contract's data calls: `/write`, `/read`, `/read-all`. They only access [`Space::User`].
 
 use std::borrow::Cow;
-use std::convert::Infallible;
 use std::io::Write as _;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use futures_util::{StreamExt as _, stream};
+use futures_util::stream;
 use http::{HeaderName, StatusCode, Uri};
 use portolan_access::{Identity, Scope, Target, Verb, decide};
 use portolan_consensus::{Consistency, Key, Limits, Record, Space, State as Keys, Txn};
@@ -16,8 +15,10 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
+use crate::computed::encoded;
 use crate::error::header_safe;
 use crate::identity::Client;
+use crate::kv::ENCODED;
 use crate::openapi::Operation;
 use crate::params::Freshness;
 use crate::{ApiError, Shared, json};
@@ -93,12 +94,19 @@ pub(crate) async fn read(State(state): Shared, request: Request) -> Result<Respo
     let Text(key) = json::parse(&body, READ_EXAMPLE)?;
     client.may(Scope::Keys, Verb::Read, Target::One(&key))?;
     let record = state.member.get(Space::User, &key, consistency).await?;
-    let value = record.as_ref().map_or_else(Cow::default, text);
-    let mut answer = Vec::with_capacity(value.len() + 16);
-    answer.extend_from_slice(br#"{"OK":"#);
-    write_text(&mut answer, &value);
-    answer.push(b'}');
-    Ok(json::raw(StatusCode::OK, answer))
+    let length = record.as_ref().map_or(0, |it| it.value.len());
+    client.reserve(ENCODED * length).await?;
+    let encode = move || {
+        let mut answer = Vec::with_capacity(length + 16);
+        answer.extend_from_slice(br#"{"OK":"#);
+        write_text(
+            &mut answer,
+            &record.as_ref().map_or_else(Cow::default, text),
+        );
+        answer.push(b'}');
+        answer
+    };
+    Ok(json::raw(StatusCode::OK, encoded(length, encode).await?))
 }
 
 /// `GET /read-all`: all keys at one revision, in order; or those of them that the client may read.
@@ -112,10 +120,13 @@ pub(crate) async fn read_all(
 ) -> Result<Response, ReadError> {
     let consistency = consistency(&uri)?;
     let pieces = JsonChunks::new(state.member.state(consistency).await?, client.identity);
-    let pieces = stream::iter(pieces).then(|piece| async {
-        // Heartbeats share this thread.
-        tokio::task::yield_now().await;
-        Ok::<_, Infallible>(piece)
+    // A piece can have a value of any length.
+    let pieces = stream::try_unfold(pieces, async |mut pieces| {
+        let next = encoded(usize::MAX, move || {
+            pieces.next().map(|piece| (piece, pieces))
+        })
+        .await;
+        next.map_err(|error| std::io::Error::other(error.message))
     });
     let body = Body::from_stream(pieces);
     Ok(json::raw(StatusCode::OK, body))

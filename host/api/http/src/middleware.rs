@@ -10,14 +10,16 @@ use axum::handler::Handler;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::FutureExt;
 use http::{Method, StatusCode, header};
+use portolan_access::{Identity, Scope, Target, Verb};
 use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
 
 use crate::audited::Audited;
+use crate::error::FullerError;
 use crate::form::Form;
 use crate::guard::Guard;
 use crate::http_metrics::{HttpMetrics, RouteMetrics};
-use crate::permitted_body::hold;
+use crate::permitted_body::{count, counted_length, hold};
 use crate::route::{Answer, AnyHandler};
 use crate::{ApiError, ApiState};
 
@@ -143,9 +145,15 @@ impl Handler<Middleware, Arc<ApiState>> for Middleware {
                 None => handler.map(Ok).right_future(),
             };
             let answer = contained(handler).instrument(span.clone()).await;
+            let answer = answer.and_then(|answer| told_to(&admitted.identity, answer));
             let (checking, identity) = (Arc::clone(&route), admitted.identity);
             let is_admitted = move || checking.guard.still_admits(&identity);
-            let held = answer.and_then(|answer| hold(answer, admitted.permit, is_admitted));
+            let held = match answer.map(|answer| (counted_length(&answer), answer)) {
+                Ok((Some(length), answer)) => {
+                    Box::pin(count(answer, length, admitted.permit, admitted.is_change)).await
+                }
+                other => other.and_then(|(_, answer)| hold(answer, admitted.permit, is_admitted)),
+            };
             let record = admitted.supervisor.and_then(|it| it.finish());
             let response = route.close(held, record, asked);
             let status = response.status();
@@ -155,6 +163,23 @@ impl Handler<Middleware, Arc<ApiState>> for Middleware {
             }
             response
         })
+    }
+}
+
+/// The answer, or the fuller error that this client may know.
+fn told_to(client: &Identity, mut answer: Response) -> Result<Response, ApiError> {
+    let may_read = |it: &FullerError| {
+        client
+            .may(Scope::Shards, Verb::Read, Target::One(&it.cluster))
+            .is_ok()
+    };
+    match answer
+        .extensions_mut()
+        .remove::<FullerError>()
+        .filter(may_read)
+    {
+        Some(fuller) => Err(fuller.error),
+        None => Ok(answer),
     }
 }
 

@@ -2,31 +2,33 @@
 //! end with the right of their client.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
-use http::header;
+use http::{StatusCode, header};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
-use portolan_access::Permit;
+use portolan_access::{MemoryUse, Permit, RequestMemory};
 use tokio::time::{Instant, Interval, interval_at};
 
 use crate::ApiError;
+use crate::memory::{self, UNCOUNTED};
 use crate::sse::KEEP_ALIVE;
 
 /// Keeps the permit of a request until its response is complete. A stream of events counts as such, and ends soon after
 /// its client is not admitted any more.
 pub(crate) fn hold(
     response: Response,
-    permit: Option<Permit>,
+    mut permit: Option<Permit>,
     is_admitted: impl Fn() -> bool + Send + 'static,
 ) -> Result<Response, ApiError> {
     let kind = response.headers().get(header::CONTENT_TYPE);
     let is_stream = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream"));
+    drop(permit.as_mut().and_then(Permit::take_memory));
     let permit = match permit {
         Some(permit) if is_stream => permit.into_stream()?,
-        // A body of known length is in memory already.
         Some(permit) if response.body().size_hint().exact().is_none() => permit,
         _ => return Ok(response),
     };
@@ -41,6 +43,92 @@ pub(crate) fn hold(
             _permit: permit,
         })
     }))
+}
+
+/// The length of an answer that is in memory, if it is too long to go uncounted.
+pub(crate) fn counted_length(response: &Response) -> Option<usize> {
+    let length = usize::try_from(response.body().size_hint().exact()?).ok()?;
+    (length > UNCOUNTED).then_some(length)
+}
+
+/// Counts such an answer until the connection has let go of its last byte. Without room, it waits if memory was
+/// reserved for it or if it tells of a change. Any other is dropped.
+pub(crate) async fn count(
+    response: Response,
+    length: usize,
+    mut permit: Option<Permit>,
+    is_change: bool,
+) -> Result<Response, ApiError> {
+    let Some(built) = permit.as_mut().and_then(Permit::take_memory) else {
+        return Ok(response);
+    };
+    let sending = built.successor();
+    if is_change || built.has(MemoryUse::Built) {
+        let taken = memory::take(Some(&sending), MemoryUse::Answer, length).await;
+        taken.map_err(|error| {
+            if is_change {
+                unsent(response.status())
+            } else {
+                error
+            }
+        })?;
+    } else if !sending.try_take(MemoryUse::Answer, length) {
+        return Err(memory::crowded());
+    }
+    let held = Arc::new((sending, permit));
+    Ok(response.map(|body| Body::new(CountedBody { body, held })))
+}
+
+fn unsent(status: StatusCode) -> ApiError {
+    let text = format!(
+        "the request has ended with the status {status}, but answers that are not read fill the memory, so its own \
+         was dropped"
+    );
+    ApiError::new(StatusCode::GATEWAY_TIMEOUT, "unknown_outcome", text)
+}
+
+/// The permit keeps the client's budget known.
+type Held = Arc<(RequestMemory, Option<Permit>)>;
+
+struct CountedBody {
+    body: Body,
+    held: Held,
+}
+
+/// The connection takes a frame whole and drops the body, so the bytes themselves hold their room.
+struct CountedBytes {
+    bytes: Bytes,
+    _held: Held,
+}
+
+impl AsRef<[u8]> for CountedBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl HttpBody for CountedBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let _held = Arc::clone(&self.held);
+        let count = |bytes| Bytes::from_owner(CountedBytes { bytes, _held });
+        Pin::new(&mut self.body)
+            .poll_frame(cx)
+            .map_ok(|frame| frame.map_data(count))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
 }
 
 struct PermittedBody {

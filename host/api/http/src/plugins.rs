@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::join_all;
 use http::{HeaderMap, HeaderName, StatusCode};
+use portolan_access::MemoryUse;
 use portolan_api_types::plugins::{Acceptance, PluginList, PluginView};
 use portolan_api_types::resource::Force;
 use portolan_plugins::{Accepted, Digest, Log};
@@ -131,12 +132,16 @@ pub(crate) async fn install(
     state.plugins.check_mode()?;
     let signature = signature(request.headers())?;
     let received = json::read_exactly(request, state.plugins.component_bytes()).await?;
+    // Other bodies may need its room while it is compiled.
+    client.reserve(received.len()).await?;
+    client
+        .memory
+        .iter()
+        .for_each(|it| it.release(MemoryUse::Body));
     let package = Package {
-        component: received.to_vec(),
+        component: received.into(),
         signature,
     };
-    // Others may need its room while this one is compiled.
-    drop(received);
     let by = client.identity.name();
     let accepted = state.plugins.install(&name, package, by, force).await?;
     Ok(AcceptedReply(accepted))

@@ -8,6 +8,7 @@ mod exchange;
 mod gate;
 mod multiplex;
 mod overlong;
+mod pace;
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
@@ -32,6 +33,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::gate::StartupGate;
 use self::multiplex::{Multiplexer, Unvectored};
 use self::overlong::GuardedStream;
+use self::pace::Pacer;
 use crate::ApiError;
 use crate::connection::Connection;
 pub use portolan_listener::Certificates;
@@ -122,7 +124,7 @@ async fn accept(
 ) {
     let mut shutdown = pin!(shutdown.cancelled());
     let stop = CancellationToken::new();
-    let slots = Slots::new(connections);
+    let (slots, pacer) = (Slots::new(connections), Pacer::start());
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -134,6 +136,7 @@ async fn accept(
                     let server = Server {
                         slot,
                         gate: gate.clone(),
+                        pacer: pacer.clone(),
                         security: security.clone(),
                         // Its own, because every poll takes the token's lock.
                         stop: stop.child_token(),
@@ -168,6 +171,7 @@ async fn accept(
 struct Server {
     slot: Arc<Slot>,
     gate: StartupGate,
+    pacer: Pacer,
     security: Security,
     stop: CancellationToken,
 }
@@ -288,10 +292,14 @@ impl Server {
         reached: Connection,
         is_http2: bool,
     ) {
-        let (gate, slot) = (self.gate.clone(), Arc::clone(&self.slot));
+        let (gate, slot, pacer) = (
+            self.gate.clone(),
+            Arc::clone(&self.slot),
+            self.pacer.clone(),
+        );
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(reached.clone());
-            gate.pass(request, Arc::clone(&slot))
+            gate.pass(request, Arc::clone(&slot), pacer.clone())
         });
         if is_http2 {
             let requests = Multiplexer::default();

@@ -1,10 +1,9 @@
-//! Request bodies: a limit on the memory of all of them, and the draining of unread ones.
+//! Request bodies: their arrival within the budgets of memory, and the draining of unread ones.
 //!
 //! A client may send its whole body before it reads a byte of the answer. If the server answered first (413,
 //! 404, 403) and closed the connection, such a client would see a broken pipe instead of the answer. So the
 //! server drains what a handler leaves unread, in the background and for a limited time.
 
-use std::ops::Deref;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -15,67 +14,29 @@ use futures_util::future::poll_immediate;
 use http::{Request, StatusCode, header};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
-use portolan_access::IdentityKind;
+use portolan_access::{MemoryUse, RequestMemory};
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::ApiError;
-use crate::identity::Client;
+use crate::memory::{self, SHORT, UNCOUNTED};
 
 /// How long a body may take to arrive.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(30);
 /// How long an unread body is drained.
 const TAKEN_FOR: Duration = Duration::from_secs(30);
 
-/// A body of at most this many bytes does not wait for room, so that clients with large bodies do not delay
-/// all others.
-const SMALL: usize = 64 << 10;
-/// The memory for all larger bodies in the process. A body that is larger than this takes all of it.
-const ROOM_KIB: u32 = 64 << 10;
-static ROOM: Semaphore = Semaphore::const_new(ROOM_KIB as usize);
-/// The memory for larger bodies of public requests, so that strangers keep only one another waiting.
-const STRANGERS_KIB: u32 = 16 << 10;
-static STRANGERS_ROOM: Semaphore = Semaphore::const_new(STRANGERS_KIB as usize);
-/// How long a body waits for room.
-const ROOM_WITHIN: Duration = Duration::from_secs(10);
-
-/// A whole body, which occupies its room until it is dropped.
-#[derive(Debug)]
-pub(crate) struct Received {
-    bytes: Bytes,
-    _room: Option<Reservation>,
-}
-
-/// The room that one body takes: in that of its client, and in that of all.
-type Reservation = (Option<OwnedSemaphorePermit>, SemaphorePermit<'static>);
-
-impl Received {
-    /// Other bytes in the same room.
-    pub(crate) fn replaced_by(self, bytes: Bytes) -> Self {
-        Self { bytes, ..self }
-    }
-}
-
-impl Deref for Received {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
 /// Waits for a body of at most `limit` bytes.
 pub(crate) async fn receive(
     body: Body,
     limit: usize,
-    client: Option<&Client>,
-) -> Result<Received, ApiError> {
+    memory: Option<&RequestMemory>,
+) -> Result<Bytes, ApiError> {
     if body.size_hint().lower() > limit as u64 {
         return Err(too_large(limit));
     }
-    let mut collecting = pin!(collect(body, limit, client));
+    let mut collecting = pin!(collect(body, limit, memory));
     // Most bodies have come with their head, and need no timer.
     if let Some(received) = poll_immediate(&mut collecting).await {
         return received;
@@ -96,16 +57,16 @@ pub(crate) async fn receive(
 async fn collect(
     mut body: Body,
     limit: usize,
-    client: Option<&Client>,
-) -> Result<Received, ApiError> {
+    memory: Option<&RequestMemory>,
+) -> Result<Bytes, ApiError> {
     // If the length is declared, the body waits for room before its first byte is read, so it stays with the
     // client.
     let told = body.size_hint().exact();
     let told = told.and_then(|length| usize::try_from(length).ok());
-    let mut room = match told {
-        Some(length) if length > SMALL => Some(Box::pin(room_for(length, client)).await?),
-        _ => None,
-    };
+    let mut room = UNCOUNTED;
+    if let Some(length) = told.filter(|length| *length > room) {
+        room = room_for(length, memory).await?;
+    }
     let mut bytes = Bytes::new();
     let mut more = BytesMut::new();
     while let Some(frame) = body.frame().await {
@@ -116,8 +77,8 @@ async fn collect(
         if length > limit {
             return Err(too_large(limit));
         }
-        if length > SMALL && room.is_none() {
-            room = Some(Box::pin(room_for(limit, client)).await?);
+        if length > room {
+            room = room_for(if length > SHORT { limit } else { SHORT }, memory).await?;
         }
         // Most bodies come in one piece, which needs no copy.
         if bytes.is_empty() && more.is_empty() {
@@ -130,43 +91,19 @@ async fn collect(
         }
         more.extend_from_slice(&data);
     }
-    Ok(Received {
-        bytes: if more.is_empty() {
-            bytes
-        } else {
-            more.freeze()
-        },
-        _room: room,
+    Ok(if more.is_empty() {
+        bytes
+    } else {
+        more.freeze()
     })
 }
 
-async fn room_for(length: usize, client: Option<&Client>) -> Result<Reservation, ApiError> {
-    let is_stranger = client.is_some_and(|client| client.identity.kind() == IdentityKind::Nobody);
-    let (all, all_kib) = match is_stranger {
-        true => (&STRANGERS_ROOM, STRANGERS_KIB),
-        false => (&ROOM, ROOM_KIB),
+async fn room_for(length: usize, memory: Option<&RequestMemory>) -> Result<usize, ApiError> {
+    let usage = match length {
+        ..=SHORT => MemoryUse::ShortBody,
+        _ => MemoryUse::Body,
     };
-    let kib = u32::try_from(length.div_ceil(1 << 10)).unwrap_or(all_kib);
-    let room = async {
-        // Its own first: a client with many large bodies then keeps only itself waiting.
-        let own = match client.and_then(|client| client.room.as_ref()) {
-            Some(own) => own.take(length).await,
-            None => None,
-        };
-        let common = all.acquire_many(kib.min(all_kib)).await.ok()?;
-        Some((own, common))
-    };
-    timeout(ROOM_WITHIN, room).await.ok().flatten().ok_or_else(|| {
-        let held = all_kib >> 10;
-        ApiError::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "too_many_bodies",
-            format!(
-                "other bodies fill the {held} MiB that all requests share, or the part of it that one client \
-                 may have; try again"
-            ),
-        )
-    })
+    memory::take(memory, usage, length).await.map(|()| length)
 }
 
 fn broken(error: &axum::Error) -> ApiError {
@@ -255,7 +192,6 @@ impl Drop for Upload {
 #[cfg(test)]
 mod tests {
     use futures_util::stream;
-    use portolan_access::Identity;
 
     use super::*;
 
@@ -287,28 +223,5 @@ mod tests {
             .await
             .unwrap_err();
         assert_eq!(error.status, StatusCode::REQUEST_TIMEOUT);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn large_bodies_share_their_room_and_small_ones_need_none() {
-        let all = (ROOM_KIB as usize) << 10;
-        let held = room_for(2 * all, None).await.unwrap();
-        let large = || Body::from(vec![b' '; SMALL + 1]);
-        assert_eq!(
-            receive(large(), all, None).await.unwrap_err().code,
-            "too_many_bodies"
-        );
-        assert!(
-            receive(Body::from(vec![b' '; SMALL]), all, None)
-                .await
-                .is_ok()
-        );
-        drop(held);
-        assert!(receive(large(), all, None).await.is_ok());
-
-        let stranger = Client::new(Identity::nobody(), None, None);
-        let _filled = room_for(all, Some(&stranger)).await.unwrap();
-        assert!(receive(large(), all, Some(&stranger)).await.is_err());
-        assert!(receive(large(), all, None).await.is_ok());
     }
 }

@@ -94,3 +94,19 @@ fn forced(force: bool) -> &'static str {
 fn path(name: &str) -> String {
     format!("{PLUGINS}/{}", segment(name))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    fn kept<Kind: serde::de::DeserializeOwned + serde::Serialize>() -> Value {
+        json!(from_value::<Kind>(json!("of-a-later-release")).unwrap())
+    }
+
+    #[test]
+    fn kinds_of_a_later_release_are_kept() {
+        assert_eq!(kept::<portolan_sandbox::PluginKind>(), "of-a-later-release");
+        assert_eq!(kept::<portolan_shards::EventKind>(), "of-a-later-release");
+        assert_eq!(kept::<portolan_steering::EventKind>(), "of-a-later-release");
+    }
+}

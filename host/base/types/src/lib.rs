@@ -8,6 +8,7 @@ mod ids;
 mod invalid;
 mod objects;
 mod trouble;
+mod word;
 
 pub use clock::{ClockHold, VirtualClock, now_ms, time_of_day, unix_ms};
 pub use document::Document;
@@ -15,3 +16,4 @@ pub use ids::{MemberId, Revision};
 pub use invalid::InvalidValue;
 pub use objects::{Objects, from_json, object};
 pub use trouble::{Trouble, TroubleKind};
+pub use word::LaterWord;

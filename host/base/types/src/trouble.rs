@@ -44,10 +44,13 @@ macro_rules! kinds {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
         pub enum TroubleKind {
             $($(#[$comment])* #[serde(rename = $name)] $kind,)*
-            /// A part could not be read, or a member of another version reports a kind that this one does not
-            /// know.
-            #[serde(other, rename = "unknown")]
+            /// A part could not be read.
+            #[serde(rename = "unknown")]
             Unknown,
+            /// A kind that only a later release knows.
+            #[serde(untagged)]
+            #[schemars(skip)]
+            Later(crate::LaterWord),
         }
 
         impl TroubleKind {
@@ -62,6 +65,7 @@ macro_rules! kinds {
                 match self {
                     $(Self::$kind => $name,)*
                     Self::Unknown => "unknown",
+                    Self::Later(word) => word.as_str(),
                 }
             }
         }
@@ -207,6 +211,7 @@ mod tests {
             assert_eq!(read, *kind);
         }
         let newer: TroubleKind = serde_json::from_value("of-a-newer-version".into()).unwrap();
-        assert_eq!(newer, TroubleKind::Unknown);
+        assert_eq!(newer.name(), "of-a-newer-version");
+        assert_eq!(serde_json::to_value(newer).unwrap(), newer.name());
     }
 }

@@ -58,7 +58,7 @@ impl Bench {
                 let policy = plugin.steering(BINDING);
                 median(CALLS, async || policy.validate(&grants.settings).await).await
             }
-            (PluginKind::MigrationPolicy, None) => {
+            (PluginKind::MigrationPolicy | PluginKind::Later(_), None) => {
                 let policy = plugin.policy(BINDING);
                 median(CALLS, async || policy.describe().await).await
             }

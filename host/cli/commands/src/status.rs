@@ -110,11 +110,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_of_a_later_release_hides_no_trouble() {
+    fn a_word_of_a_later_release_hides_no_trouble() {
         let status = json!({
             "ok": false, "troubles": [{"kind": "new-kind", "subject": "sh", "message": "it is down"}],
             "group": {"asked": 1, "leader": 1, "term": 4, "features": 3, "members": []}, "workers": [],
-            "events": [{"number": 1, "at_ms": 0, "kind": "new-kind", "text": ""}],
+            "events": [{"number": 1, "at_ms": 0, "kind": "new-kind", "text": ""}], "zones": [{"state": "new-state"}],
         });
         let (report, is_whole) = read(&status.into()).unwrap();
         assert_eq!(

@@ -3,6 +3,8 @@
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_engine::{InvalidName, NodeAddr, NodeError, NodeId, SlotRange};
 
+use crate::names::ClusterRef;
+
 /// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ShardsError {
@@ -23,6 +25,16 @@ pub enum ShardsError {
     /// The current state does not allow the request. The sentence says what to do first.
     #[error("{0}")]
     Conflict(String),
+    /// Another cluster is in the way. Only a client that may read that one is told which.
+    #[error("{plain}")]
+    OtherCluster {
+        /// The cluster.
+        other: ClusterRef,
+        /// The error without its name.
+        plain: Box<Self>,
+        /// The error with its name.
+        named: Box<Self>,
+    },
     /// The entry still contains others, which must be deleted first.
     #[error("{0}")]
     NotEmpty(String),

@@ -51,6 +51,10 @@ pub enum EventKind {
     NodeDrained,
     /// A node is in service again.
     NodeResumed,
+    /// A kind that only a later release knows.
+    #[serde(untagged)]
+    #[schemars(skip)]
+    Later(portolan_types::LaterWord),
 }
 
 impl EventKind {

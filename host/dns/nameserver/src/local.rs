@@ -239,7 +239,7 @@ fn store_failed(error: Error) -> ProviderError {
     match error {
         Error::UnknownOutcome { .. } => ProviderError::UnknownOutcome(text),
         Error::TooLarge { .. } => ProviderError::Invalid(text),
-        Error::StoreFull { .. } => ProviderError::Quota(text),
+        Error::StoreFull { .. } | Error::DiskFull { .. } => ProviderError::Quota(text),
         _ => ProviderError::Transient(text),
     }
 }

@@ -29,6 +29,10 @@ pub enum EventKind {
     Line,
     /// A part of a push over `/v1` could not be applied.
     Push,
+    /// A kind that only a later release knows.
+    #[serde(untagged)]
+    #[schemars(skip)]
+    Later(portolan_types::LaterWord),
 }
 
 impl fmt::Display for EventKind {

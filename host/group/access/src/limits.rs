@@ -1,4 +1,4 @@
-//! What one client may have running: requests, streams of events, and bodies in memory.
+//! What one client may have running: requests, streams of events, and memory.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -6,13 +6,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::logins::network;
+use crate::memory::{Budget, RequestMemory};
 use crate::options::LimitOptions;
-
-/// The memory for the bodies of strangers behind one address: the largest that a public route accepts.
-const STRANGERS_BYTES: usize = 4 << 20;
 
 /// A client, as far as limits are concerned. A request counts for its token and for its address.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -38,40 +35,15 @@ impl fmt::Display for Client {
 pub(crate) struct Limits {
     options: LimitOptions,
     clients: Mutex<HashMap<Client, Running>>,
+    of_all_clients: Arc<Budget>,
+    of_all_strangers: Arc<Budget>,
 }
 
 #[derive(Debug)]
 struct Running {
     requests: usize,
     streams: usize,
-    budget: BodyBudget,
-}
-
-/// The memory that all bodies of one client share.
-#[derive(Debug, Clone)]
-pub struct BodyBudget {
-    /// One permit for each KiB.
-    free: Arc<Semaphore>,
-    kib: u32,
-}
-
-impl BodyBudget {
-    fn new(bytes: usize) -> Self {
-        let kib = u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX);
-        Self {
-            free: Arc::new(Semaphore::new(kib as usize)),
-            kib,
-        }
-    }
-
-    /// Waits until the budget has room for a body, and holds that room until the permit is dropped. A body that is
-    /// larger than the budget takes all of it.
-    pub async fn take(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        let kib = u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX);
-        let free = Arc::clone(&self.free);
-        // The semaphore is never closed, so there always is a permit in the end.
-        free.acquire_many_owned(kib.min(self.kib)).await.ok()
-    }
+    budget: Arc<Budget>,
 }
 
 /// The client has as much running as it may.
@@ -92,6 +64,8 @@ impl Limits {
         Arc::new(Self {
             options,
             clients: Mutex::default(),
+            of_all_clients: Budget::of_all_clients(),
+            of_all_strangers: Budget::of_all_strangers(),
         })
     }
 
@@ -121,20 +95,20 @@ impl Limits {
                 });
             }
         }
-        let body_bytes = match is_known {
-            true => self.options.body_bytes,
-            false => STRANGERS_BYTES.min(self.options.body_bytes),
+        let (of_one, of_all): (fn(usize) -> Arc<Budget>, _) = match is_known {
+            true => (Budget::of_client, &self.of_all_clients),
+            false => (Budget::of_stranger, &self.of_all_strangers),
         };
         let mut budget = None;
         for client in names.iter().flatten() {
             let running = clients.entry(client.clone()).or_insert_with(|| Running {
                 requests: 0,
                 streams: 0,
-                budget: BodyBudget::new(body_bytes),
+                budget: of_one(self.options.body_bytes),
             });
             running.requests += 1;
             if budget.is_none() {
-                budget = Some(running.budget.clone());
+                budget = Some(Arc::clone(&running.budget));
             }
         }
         drop(clients);
@@ -142,7 +116,7 @@ impl Limits {
             limits: Arc::clone(self),
             names,
             is_stream: false,
-            budget,
+            memory: budget.map(|own| RequestMemory::new(own, Arc::clone(of_all))),
         })
     }
 }
@@ -153,13 +127,18 @@ pub struct Permit {
     limits: Arc<Limits>,
     names: [Option<Client>; 2],
     is_stream: bool,
-    budget: Option<BodyBudget>,
+    memory: Option<RequestMemory>,
 }
 
 impl Permit {
-    /// The budget for the bodies of this client.
-    pub fn room(&self) -> Option<&BodyBudget> {
-        self.budget.as_ref()
+    /// The memory of the request.
+    pub fn memory(&self) -> Option<&RequestMemory> {
+        self.memory.as_ref()
+    }
+
+    /// The same, no longer kept by this permit.
+    pub fn take_memory(&mut self) -> Option<RequestMemory> {
+        self.memory.take()
     }
 
     /// Counts from now on as a stream of events, which may last for days.
@@ -218,11 +197,16 @@ impl Drop for Permit {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use futures_util::FutureExt as _;
-
     use super::*;
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+
+    fn takes(permit: &Permit, bytes: usize) -> bool {
+        permit
+            .memory()
+            .unwrap()
+            .try_take(crate::MemoryUse::Body, bytes)
+    }
 
     fn limits(requests: usize, streams: usize) -> Arc<Limits> {
         Limits::new(LimitOptions {
@@ -261,34 +245,27 @@ mod tests {
         limits.enter(None, Some(HERE), false).unwrap();
     }
 
-    #[tokio::test]
-    async fn strangers_take_nothing_from_the_clients_behind_their_address() {
+    #[test]
+    fn strangers_take_nothing_from_the_clients_behind_their_address() {
         let limits = limits(1, 1);
         let stranger = || limits.enter(None, Some(HERE), false).unwrap();
         let strangers = [stranger(), stranger()];
         let client = limits.enter(None, Some(HERE), true).unwrap();
-        let (theirs, ours) = (strangers[0].room().unwrap(), client.room().unwrap());
-        let _filled = theirs.take(1 << 30).await;
-        assert!(theirs.take(1 << 10).now_or_never().is_none());
-        assert!(ours.take(1 << 10).now_or_never().is_some());
+        assert!(takes(&strangers[0], 1 << 30));
+        assert!(!takes(&strangers[1], 1 << 10) && takes(&client, 1 << 10));
     }
 
-    #[tokio::test]
-    async fn bodies_of_one_client_share_their_room() {
-        let options = LimitOptions {
+    #[test]
+    fn bodies_of_one_client_share_their_room() {
+        let limits = Limits::new(LimitOptions {
             body_bytes: 8 << 10,
             ..LimitOptions::default()
-        };
-        let permit = Limits::new(options).enter(None, Some(HERE), true).unwrap();
-        let room = permit.room().unwrap();
-        let held = room.take(6 << 10).await.unwrap();
-        assert!(room.take(4 << 10).now_or_never().is_none());
-        assert!(room.take(2 << 10).now_or_never().is_some());
-        drop(held);
-        assert!(
-            room.take(1 << 30).now_or_never().is_some(),
-            "alone, any body fits"
-        );
+        });
+        let [first, second, third] =
+            [(); 3].map(|()| limits.enter(None, Some(HERE), true).unwrap());
+        assert!(takes(&first, 6 << 10) && !takes(&second, 4 << 10) && takes(&second, 2 << 10));
+        drop((first, second));
+        assert!(takes(&third, 1 << 30), "alone, any body fits");
     }
 
     #[test]

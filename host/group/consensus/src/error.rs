@@ -348,6 +348,15 @@ pub enum Error {
         /// How long a write may take to arrive.
         within_ms: u64,
     },
+    /// A write for which a voter's disk has no room; deletes and failovers still work.
+    #[error(
+        "the disk of member {id} is too full for this write, and nothing was changed: delete keys, or make room on \
+         the file system of its data directory"
+    )]
+    DiskFull {
+        /// The member.
+        id: MemberId,
+    },
 }
 
 impl Error {

@@ -51,6 +51,7 @@ pub use directory::key_file;
 pub use documents::journal::{Journal, JournalEvent, Kind};
 pub use error::{Error, StartError};
 pub use lifecycle::disk::DiskTrouble;
+pub use lifecycle::room::DiskRoom;
 pub use lifecycle::{Lifecycle, NotReady};
 pub use member::contents::Contents;
 pub use member::draft::{Savepoint, StoreDraft, is_drafting};

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -14,6 +14,8 @@ use crate::position::Position;
 
 /// About how many bytes a watcher gets at a time.
 const PIECE_BYTES: usize = 256 << 10;
+/// The selections that a batch keeps may have its size so many times. Prefixes within one another overlap.
+const SHARED: usize = 4;
 /// About what a change costs besides its key and value, in bytes.
 const OVERHEAD: usize = 128;
 
@@ -29,6 +31,19 @@ pub struct Change {
 }
 
 impl Change {
+    /// `place` is its number among the changes of its revision, unless it is the last one.
+    pub(crate) fn new(event: &Event, place: Option<usize>) -> Self {
+        let mut position = Position::after(event.revision);
+        if let Some(place) = place.and_then(|it| it.try_into().ok()) {
+            position.changes = place;
+        }
+        Self {
+            position,
+            key: event.key.clone(),
+            value: event.record.as_ref().map(|record| record.value.clone()),
+        }
+    }
+
     fn bytes(&self) -> usize {
         OVERHEAD + self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
     }
@@ -38,11 +53,24 @@ impl Change {
 #[derive(Debug, Default)]
 pub struct Changes {
     pub(crate) all: Vec<Change>,
+    bytes: usize,
     encoded: OnceLock<Bytes>,
     deflated: OnceCell<Deflated>,
 }
 
 impl Changes {
+    /// Adds a change, and says whether the piece is full.
+    pub(crate) fn push(&mut self, change: Change) -> bool {
+        self.bytes += change.bytes();
+        self.all.push(change);
+        self.bytes >= PIECE_BYTES
+    }
+
+    /// About how many bytes [`Changes::encoded`] would read; 0 once it has run.
+    pub fn bytes_to_encode(&self) -> usize {
+        self.encoded.get().map_or(self.bytes, |_| 0)
+    }
+
     /// What `encode` makes of them, in order. It runs for the first watcher only.
     pub fn encoded(&self, encode: impl FnOnce(&[Change]) -> Bytes) -> Bytes {
         self.encoded.get_or_init(|| encode(&self.all)).clone()
@@ -56,6 +84,27 @@ impl Changes {
     }
 }
 
+/// Changes that wait for a watcher. Those that it shares go with their batch, so a watcher that stalls keeps none alive.
+pub(crate) enum Piece {
+    Shared(Weak<Changes>),
+    Own(Arc<Changes>),
+}
+
+impl Piece {
+    pub(crate) fn take(self) -> Option<Arc<Changes>> {
+        match self {
+            Self::Shared(changes) => changes.upgrade(),
+            Self::Own(changes) => Some(changes),
+        }
+    }
+}
+
+#[derive(Default)]
+struct Selections {
+    pieces: HashMap<Range<usize>, Vec<Arc<Changes>>>,
+    bytes: usize,
+}
+
 /// All changes after those of the batch before, up to a revision.
 pub(crate) struct Batch {
     pub(crate) up_to: Revision,
@@ -63,7 +112,7 @@ pub(crate) struct Batch {
     /// In the order of their keys.
     changes: Vec<Change>,
     first: Option<Position>,
-    selections: Mutex<HashMap<Range<usize>, Vec<Arc<Changes>>>>,
+    selections: Mutex<Selections>,
 }
 
 impl Batch {
@@ -71,16 +120,11 @@ impl Batch {
     pub(crate) fn new(events: &[Event], up_to: Revision) -> Self {
         let mut changes = Vec::with_capacity(events.len());
         for together in events.chunk_by(|a, b| a.revision == b.revision) {
-            for (count, event) in (1..).zip(together) {
-                let mut position = Position::after(event.revision);
-                if (count as usize) < together.len() {
-                    position.changes = count;
-                }
-                changes.push(Change {
-                    position,
-                    key: event.key.clone(),
-                    value: event.record.as_ref().map(|record| record.value.clone()),
-                });
+            for (place, event) in (1..).zip(together) {
+                changes.push(Change::new(
+                    event,
+                    (place < together.len()).then_some(place),
+                ));
             }
         }
         let first = changes.first().map(|change| change.position);
@@ -95,17 +139,26 @@ impl Batch {
     }
 
     /// The changes of keys that begin with `prefix`, after a position.
-    pub(crate) fn select(&self, prefix: &str, after: Position) -> Vec<Arc<Changes>> {
+    pub(crate) fn select(&self, prefix: &str, after: Position) -> Vec<Piece> {
         let start = self.changes.partition_point(|it| &*it.key < prefix);
         let count = self.changes[start..].partition_point(|it| it.key.starts_with(prefix));
         let range = start..start + count;
         let selected = &self.changes[range.clone()];
+        let own = |pieces: Vec<_>| pieces.into_iter().map(Piece::Own).collect();
         if count == 0 || self.first <= Some(after) {
-            return pieces(selected, after);
+            return own(pieces(selected, after));
         }
         let mut selections = self.selections.lock();
-        let shared = selections.entry(range);
-        shared.or_insert_with(|| pieces(selected, after)).clone()
+        if !selections.pieces.contains_key(&range) {
+            let pieces = pieces(selected, after);
+            if selections.bytes >= SHARED * self.bytes {
+                return own(pieces);
+            }
+            selections.bytes += pieces.iter().map(|it| it.bytes).sum::<usize>();
+            selections.pieces.insert(range.clone(), pieces);
+        }
+        let shared = selections.pieces[&range].iter().map(Arc::downgrade);
+        shared.map(Piece::Shared).collect()
     }
 }
 
@@ -113,15 +166,12 @@ impl Batch {
 fn pieces(changes: &[Change], after: Position) -> Vec<Arc<Changes>> {
     let mut changes: Vec<&Change> = changes.iter().filter(|it| it.position > after).collect();
     changes.sort_unstable_by_key(|change| change.position);
-    let (mut pieces, mut piece, mut bytes) = (Vec::new(), Changes::default(), 0);
+    let (mut pieces, mut piece) = (Vec::new(), Changes::default());
     for change in changes {
-        piece.all.push(change.clone());
-        bytes += change.bytes();
-        if bytes >= PIECE_BYTES {
+        if piece.push(change.clone()) {
             pieces.push(Arc::new(std::mem::take(&mut piece)));
-            bytes = 0;
         }
     }
-    pieces.extend((bytes > 0).then(|| Arc::new(piece)));
+    pieces.extend((piece.bytes > 0).then(|| Arc::new(piece)));
     pieces
 }

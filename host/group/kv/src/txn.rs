@@ -103,6 +103,22 @@ impl Kv {
     }
 }
 
+impl Kv {
+    /// About how many bytes of values a transaction would return now, whichever branch it takes.
+    pub fn bytes_to_read(&self, transaction: &Transaction) -> usize {
+        let length = |step: &Step| match step {
+            Step::Get(key) => Some(self.member.peek(Space::User, key)?.value.len()),
+            Step::Put(..) | Step::Delete(_) => None,
+        };
+        let steps = transaction.then.iter().chain(&transaction.otherwise);
+        steps
+            .take(2 * MAX_STEPS)
+            .filter_map(length)
+            .sum::<usize>()
+            .min(MAX_READ)
+    }
+}
+
 impl Transaction {
     fn check(&self) -> Result<(), KvError> {
         let invalid = |at, message| Err(KvError::Invalid { at, message });

@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use portolan_consensus::{Consistency, Error as StoreError, Revision, Space};
+use portolan_consensus::{Consistency, Error as StoreError, Revision, Space, Watch};
 use prometheus::IntGauge;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::batch::{Batch, Changes};
+use crate::batch::{Batch, Change, Changes, Piece};
 use crate::error::KvError;
 use crate::feed::{Feed, QUIET, RecentBatches};
 use crate::kv::Kv;
@@ -28,7 +28,11 @@ pub struct Watcher {
     prefix: String,
     /// Where it is when `queue` is empty.
     position: Position,
-    queue: VecDeque<WatchUpdate>,
+    queue: VecDeque<Piece>,
+    /// What it is told before the queue.
+    progress: Option<Position>,
+    /// The store's history, and up to where it is read before the feed takes over.
+    past: Option<(Watch, Revision)>,
     last_update: Instant,
     recent: watch::Receiver<RecentBatches>,
     next_batch: usize,
@@ -59,19 +63,23 @@ impl Kv {
             let recent = recent.borrow();
             (recent.first + recent.batches.len(), recent.up_to)
         };
-        let past = self.past(position.complete(), fed_after)?;
+        let history = self
+            .member
+            .watch(Space::User, &*prefix, position.complete());
         self.watchers.inc();
         let mut watcher = Watcher {
             prefix,
             position,
-            queue: VecDeque::from([WatchUpdate::Progress(position)]),
+            queue: VecDeque::new(),
+            progress: Some(position),
+            past: Some((history, fed_after)),
             last_update: Instant::now(),
             recent,
             next_batch,
             gauge: self.watchers.clone(),
             _feed: feed,
         };
-        watcher.take(&past);
+        watcher.read_past()?;
         Ok(watcher)
     }
 
@@ -91,15 +99,6 @@ impl Kv {
             feed
         })
     }
-
-    fn past(&self, after: Revision, up_to: Revision) -> Result<Batch, KvError> {
-        let mut history = self.member.watch(Space::User, "", after);
-        let mut events = Vec::new();
-        while let Some(event) = history.try_next()?.filter(|it| it.revision <= up_to) {
-            events.push(event);
-        }
-        Ok(Batch::new(&events, up_to))
-    }
 }
 
 impl Watcher {
@@ -109,9 +108,13 @@ impl Watcher {
     /// Why the watch has ended. Another one can begin after the last change that this one has returned.
     pub async fn next(&mut self) -> Result<WatchUpdate, KvError> {
         loop {
-            if let Some(update) = self.queue.pop_front() {
+            if let Some(update) = self.next_update()? {
                 self.last_update = Instant::now();
                 return Ok(update);
+            }
+            if self.past.is_some() {
+                self.read_past()?;
+                continue;
             }
             match self.next_batch()? {
                 Some(batch) => self.take(&batch),
@@ -122,6 +125,41 @@ impl Watcher {
                     .map_err(|_| StoreError::ShuttingDown)?,
             }
         }
+    }
+
+    fn next_update(&mut self) -> Result<Option<WatchUpdate>, KvError> {
+        if let Some(position) = self.progress.take() {
+            return Ok(Some(WatchUpdate::Progress(position)));
+        }
+        let changes = self
+            .queue
+            .pop_front()
+            .map(|it| it.take().ok_or(KvError::TooSlow));
+        Ok(changes.transpose()?.map(WatchUpdate::Changes))
+    }
+
+    /// Queues one piece of the history. It copies only the changes of its own keys.
+    fn read_past(&mut self) -> Result<(), KvError> {
+        let Some((history, up_to)) = &mut self.past else {
+            return Ok(());
+        };
+        let mut piece = Changes::default();
+        loop {
+            let next = history.try_next_placed()?;
+            let Some((event, place)) = next.filter(|(event, _)| event.revision <= *up_to) else {
+                self.position = self.position.max(Position::after(*up_to));
+                self.past = None;
+                break;
+            };
+            let change = Change::new(&event, place);
+            if change.position > self.position && piece.push(change) {
+                break;
+            }
+        }
+        if !piece.all.is_empty() {
+            self.queue.push_back(Piece::Own(Arc::new(piece)));
+        }
+        Ok(())
     }
 
     fn next_batch(&mut self) -> Result<Option<Arc<Batch>>, KvError> {
@@ -136,11 +174,10 @@ impl Watcher {
 
     fn take(&mut self, batch: &Batch) {
         let changes = batch.select(&self.prefix, self.position);
-        self.queue
-            .extend(changes.into_iter().map(WatchUpdate::Changes));
+        self.queue.extend(changes);
         self.position = self.position.max(Position::after(batch.up_to));
         if self.queue.is_empty() && self.last_update.elapsed() >= QUIET / 2 {
-            self.queue.push_back(WatchUpdate::Progress(self.position));
+            self.progress = Some(self.position);
         }
     }
 }

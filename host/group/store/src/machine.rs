@@ -80,6 +80,17 @@ fn os_code(error: &io::Error) -> Option<i32> {
     })
 }
 
+/// The size of the file system that has `dir`, and how much of it a user may still fill, in bytes.
+pub fn size_and_free(dir: &Path) -> io::Result<(u64, u64)> {
+    let system = rustix::fs::statvfs(dir)?;
+    let bytes = |blocks: u64| blocks.saturating_mul(system.f_frsize);
+    // Some file systems of networks and of user space report no size.
+    Ok(match system.f_blocks {
+        0 => (1 << 60, 1 << 60),
+        blocks => (bytes(blocks), bytes(system.f_bavail)),
+    })
+}
+
 /// Checks that files can be created and filled in `dir`, and removes them again.
 pub fn probe(dir: &Path, bytes: usize) -> io::Result<()> {
     let path = dir.join("probe");

@@ -168,6 +168,28 @@ impl Watch {
     /// # Errors
     /// As [`Watch::next`].
     pub fn try_next(&mut self) -> Result<Option<Event>, WatchError> {
+        self.take_next(|ring, offset| ring[offset].clone())
+    }
+
+    /// The same, with its place among all changes of its revision, from 1; none for the last one.
+    ///
+    /// # Errors
+    /// As [`Watch::next`].
+    pub fn try_next_placed(&mut self) -> Result<Option<(Event, Option<usize>)>, WatchError> {
+        self.take_next(|ring, offset| {
+            let revision = ring[offset].revision;
+            let has_more = ring
+                .get(offset + 1)
+                .is_some_and(|it| it.revision == revision);
+            let place = || offset + 1 - ring.partition_point(|it| it.revision < revision);
+            (ring[offset].clone(), has_more.then(place))
+        })
+    }
+
+    fn take_next<T>(
+        &mut self,
+        read: impl FnOnce(&VecDeque<Event>, usize) -> T,
+    ) -> Result<Option<T>, WatchError> {
         let ring = self.ring.borrow_and_update();
         if ring.closed {
             return Err(WatchError::Closed);
@@ -185,7 +207,7 @@ impl Watch {
         for (offset, event) in ring.events.iter().enumerate().skip(skip as usize) {
             if event.key.starts_with(&self.prefix) {
                 self.cursor = Cursor::At(ring.first + offset as u64 + 1);
-                return Ok(Some(event.clone()));
+                return Ok(Some(read(&ring.events, offset)));
             }
         }
         self.cursor = Cursor::At(ring.next());

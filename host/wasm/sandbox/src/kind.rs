@@ -18,6 +18,10 @@ pub enum PluginKind {
     Notifier,
     /// Proposes who serves the lines of a service: `portolan:steering/steering-policy`.
     SteeringPolicy,
+    /// A kind that only a later release knows.
+    #[serde(untagged)]
+    #[schemars(skip)]
+    Later(portolan_types::LaterWord),
 }
 
 /// A version of the interfaces in `wit/`.
@@ -152,7 +156,7 @@ impl PluginKind {
             Self::DnsProvider => "all of portolan:plugin and of WASI 0.2",
             Self::MigrationPolicy => "portolan:plugin/log, and wasi:cli and wasi:io",
             Self::Notifier => "the rest of portolan:plugin, and WASI 0.2",
-            Self::SteeringPolicy => Self::MigrationPolicy.offered(),
+            Self::SteeringPolicy | Self::Later(_) => Self::MigrationPolicy.offered(),
         }
     }
 }
@@ -169,6 +173,7 @@ impl fmt::Display for PluginKind {
             Self::MigrationPolicy => "migration policy",
             Self::Notifier => "notifier",
             Self::SteeringPolicy => "steering policy",
+            Self::Later(word) => word.as_str(),
         })
     }
 }

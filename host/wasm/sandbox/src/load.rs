@@ -146,7 +146,9 @@ impl Sandbox {
     fn link(&self, export: Export, component: &Component) -> wasmtime::Result<Exports> {
         let linker = match export.kind() {
             PluginKind::DnsProvider | PluginKind::Notifier => &self.full,
-            PluginKind::MigrationPolicy | PluginKind::SteeringPolicy => &self.pure,
+            PluginKind::MigrationPolicy | PluginKind::SteeringPolicy | PluginKind::Later(_) => {
+                &self.pure
+            }
         };
         Exports::new(linker.instantiate_pre(component)?, export)
     }

@@ -55,35 +55,36 @@ fn normal(service: &Service) -> Fields {
 
 /// Refuses what a role that is limited to zones or clusters may not set on the route of a service either.
 async fn check_reach(context: &Context<'_>, change: &EntryChange) -> Result<(), DesiredError> {
-    let Some(after) = &change.after else {
+    let Some(entry) = change.after.as_ref().or(change.before.as_ref()) else {
         return Ok(());
     };
     // Who may not write the zone only gets a diff.
-    let may_write = context.may(Scope::Dns, Verb::Write, INFO.target(&change.name, after));
+    let may_write = context.may(Scope::Dns, Verb::Write, INFO.target(&change.name, entry));
     let has_all_zones = context.may(Scope::Dns, Verb::Write, Target::All);
-    if !may_write || has_all_zones && !after.fields.contains_key("follow") {
+    let follows = [&change.before, &change.after].map(|it| it.as_ref()?.fields.get("follow"));
+    if !may_write || has_all_zones && follows[0] == follows[1] {
         return Ok(());
     }
-    let service: Service = parse_with(&after.written, &json!({"name": change.name}))?;
-    let store = &context.state.steering.store;
-    let before = store.load_service(&service.name, Stale).await?;
-    let before = before.map(|it| it.document);
     let require = |field: &str, verb, cluster: String| {
         let allowed = context.who.may(Scope::Shards, verb, Target::One(&cluster));
         allowed.map_err(|why| DesiredError::Denied(InvalidField::new(field, why.to_string())))
     };
-    if let Some(it) = &service.follow
-        && before.as_ref().is_none_or(|it| it.follow != service.follow)
+    for follow in follows
+        .iter()
+        .flatten()
+        .filter(|_| follows[0] != follows[1])
     {
-        require(
-            "follow",
-            Verb::Write,
-            format!("{}/{}", it.namespace, it.cluster),
-        )?;
+        let [namespace, cluster] =
+            ["namespace", "cluster"].map(|it| follow[it].as_str().unwrap_or_default());
+        require("follow", Verb::Write, format!("{namespace}/{cluster}"))?;
     }
-    if has_all_zones {
+    let Some(after) = change.after.as_ref().filter(|_| !has_all_zones) else {
         return Ok(());
-    }
+    };
+    let service: Service = parse_with(&after.written, &json!({"name": change.name}))?;
+    let store = &context.state.steering.store;
+    let before = store.load_service(&service.name, Stale).await?;
+    let before = before.map(|it| it.document);
     if let ServiceTarget::Cluster(it) = &service.target
         && before.as_ref().is_none_or(|it| it.target != service.target)
     {

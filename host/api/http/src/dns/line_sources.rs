@@ -9,6 +9,7 @@ use portolan_api_types::line_sources::{
 use portolan_api_types::resource::{NoOptions, Resource as _};
 use serde_json::{Value, json};
 
+use crate::identity::Client;
 use crate::json::{self, Json};
 use crate::params::{Names, Params};
 use crate::replies::{Accepted, Document, Found};
@@ -105,13 +106,15 @@ async fn import(
     State(state): Shared,
     Names(name): Names,
     Params(options): Params<LineImport>,
+    client: Client,
     request: Request,
 ) -> Result<Json<LineSourceView>, ApiError> {
     let file = json::read_exactly(request, FILE_LIMIT).await?;
+    client.reserve_for_file(&file).await?;
     let imported = state
         .steering
         .line_data
-        .import(&name, file.to_vec(), &options);
+        .import(&name, file.into(), &options);
     Ok(Json(imported.await?))
 }
 

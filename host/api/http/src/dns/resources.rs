@@ -161,7 +161,7 @@ impl Served for ServiceResource {
     }
 
     async fn remove(write: WriteRequest<'_>, options: KeepRecords) -> Result<(), ApiError> {
-        let revision = zone_rights::check(write, Change::Order).await?;
+        let revision = zone_rights::check(write, Change::Delete).await?;
         let services = &write.state.steering.catalogue.services;
         let deleted = services.delete(write.name, revision, options.keep_records);
         Ok(deleted.await?)

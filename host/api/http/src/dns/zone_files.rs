@@ -2,6 +2,7 @@
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
 use http::header;
 use portolan_access::Scope;
 use portolan_api_types::Via;
@@ -15,23 +16,18 @@ use portolan_zone_files::{
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
 
+use crate::computed::computed;
 use crate::identity::Client;
 use crate::json::read_exactly;
 use crate::params::{Names, Params, set_etag};
 use crate::preconditions::Preconditions;
 use crate::replies::{Document, Found};
 use crate::route::{Download, Route, route};
-use crate::upload::Received;
 use crate::{ApiError, ApiState, Shared};
 
 /// A table of 100,000 records takes some six megabytes. The command line reads larger files itself.
 const FILE_LIMIT: usize = 16 << 20;
-
-/// A workbook unpacks to many times its size, so files are read one at a time.
-static READER: Semaphore = Semaphore::const_new(1);
 
 #[inline]
 pub(crate) fn routes() -> [Route; 2] {
@@ -76,7 +72,7 @@ async fn import(
     let current = records.get(&zone).await?;
     let (zone, revision) = (&current.zone, current.revision);
     conditions.check(Some(revision))?;
-    let file = read(zone.clone(), bytes, options.clone()).await?;
+    let file = read(zone.clone(), bytes, &client, options.clone()).await?;
     let existing = computed(move || by_key(current.records)).await?;
     let checked = file.check(&existing, |records| check(&state, zone, records, revision));
     let CheckedImport { sets, report } = checked.await?;
@@ -101,7 +97,8 @@ async fn import(
 
 async fn read(
     zone: ZoneName,
-    bytes: Received,
+    bytes: Bytes,
+    client: &Client,
     options: ImportOptions,
 ) -> Result<FileImport, ApiError> {
     if WorkbookFormat::of(&bytes) == Some(WorkbookFormat::Xls) {
@@ -110,9 +107,11 @@ async fn read(
              `portolan dns zone import`",
         ));
     }
-    let turn = READER.acquire().await;
+    client.reserve_for_file(&bytes).await?;
+    let memory = client.memory.clone();
     let file = computed(move || {
-        let _turn = turn;
+        // The work goes on if the client hangs up.
+        let _memory = memory;
         let file = FileImport::read(&zone, &bytes, &options);
         file.map_err(|error| ApiError::invalid(format!("cannot import the file: {error}")))
     });
@@ -178,14 +177,6 @@ async fn export(
     let mut response = (headers, text).into_response();
     set_etag(response.headers_mut(), revision);
     Ok(response)
-}
-
-/// Does what takes long for a large zone on a thread that may block.
-async fn computed<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
-) -> Result<T, ApiError> {
-    let done = spawn_blocking(work).await;
-    done.map_err(|error| ApiError::internal(error.to_string()))?
 }
 
 fn by_key(records: Vec<RecordSpec>) -> Result<ZoneSets, ApiError> {

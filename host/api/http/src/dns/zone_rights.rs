@@ -20,7 +20,8 @@ use crate::{ApiError, ApiState};
 pub(super) enum Change<'a> {
     Put(&'a Value),
     Patch(&'a Value),
-    /// It deletes the service, or fails it back.
+    Delete,
+    /// It fails the service back, or reports figures.
     Order,
 }
 
@@ -57,9 +58,7 @@ pub(super) async fn check(
     change: Change<'_>,
 ) -> Result<Option<Revision>, ApiError> {
     let (client, name) = (write.client, write.name);
-    let follows =
-        matches!(change, Change::Put(body) | Change::Patch(body) if !body["follow"].is_null());
-    if may_change_all(client, Scope::Dns) && (!follows || may_change_all(client, Scope::Shards)) {
+    if may_change_all(client, Scope::Dns) && may_change_all(client, Scope::Shards) {
         return Ok(write.revision);
     }
     let is_put = matches!(change, Change::Put(_));
@@ -85,6 +84,7 @@ pub(super) async fn check(
     let service = match change {
         Change::Put(body) => Services::parse(name, body, None)?,
         Change::Patch(patch) => Services::parse(name, patch, before.as_ref())?,
+        Change::Delete => return may_steer(client, before.as_ref()).map(|()| Some(found)),
         Change::Order => return Ok(Some(found)),
     };
     may(client, Verb::Write, &service.zone).map_err(|refusal| refusal.at("zone"))?;
@@ -119,13 +119,8 @@ async fn check_reach(
     service: &Service,
     before: Option<&Service>,
 ) -> Result<(), ApiError> {
-    // The service has a say in where the cluster's masters are replaced.
-    if let Some(it) = &service.follow
-        && before.is_none_or(|before| before.follow != service.follow)
-    {
-        let cluster = format!("{}/{}", it.namespace, it.cluster);
-        let allowed = client.may(Scope::Shards, Verb::Write, Target::One(&cluster));
-        allowed.map_err(|refusal| refusal.at("follow"))?;
+    if before.is_none_or(|before| before.follow != service.follow) {
+        may_steer(client, Some(service)).and(may_steer(client, before))?;
     }
     if may_change_all(client, Scope::Dns) {
         return Ok(());
@@ -141,6 +136,17 @@ async fn check_reach(
     let services = &state.steering.catalogue.services;
     let field = services.beyond_its_zone(service, before).await?;
     field.map_or(Ok(()), |it| Err(forbidden(it.message).at(it.at)))
+}
+
+/// A service that follows a cluster has a say in where its masters are replaced. So it takes the right to change that
+/// cluster to begin or to end that.
+fn may_steer(client: &Client, service: Option<&Service>) -> Result<(), ApiError> {
+    let Some(it) = service.and_then(|it| it.follow.as_ref()) else {
+        return Ok(());
+    };
+    let cluster = format!("{}/{}", it.namespace, it.cluster);
+    let allowed = client.may(Scope::Shards, Verb::Write, Target::One(&cluster));
+    allowed.map_err(|refusal| refusal.at("follow"))
 }
 
 fn forbidden(message: String) -> ApiError {

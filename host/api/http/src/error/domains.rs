@@ -19,7 +19,7 @@ use portolan_site_model::SitesError;
 use portolan_steering::{ErrorKind, SteeringError};
 use portolan_troubles::WebhooksError;
 
-use super::ApiError;
+use super::{ApiError, FullerError};
 
 impl From<StoreError> for ApiError {
     fn from(error: StoreError) -> Self {
@@ -52,7 +52,9 @@ impl From<StoreError> for ApiError {
             StoreError::NotHandedOver { .. } => (StatusCode::CONFLICT, "not_handed_over"),
             StoreError::TooOld { .. } => (StatusCode::CONFLICT, "too_old"),
             StoreError::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too_large"),
-            StoreError::StoreFull { .. } => (StatusCode::INSUFFICIENT_STORAGE, "store_full"),
+            StoreError::StoreFull { .. } | StoreError::DiskFull { .. } => {
+                (StatusCode::INSUFFICIENT_STORAGE, "store_full")
+            }
             StoreError::EmptyKey => (StatusCode::UNPROCESSABLE_ENTITY, "empty_key"),
             StoreError::BadAddress { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "bad_address"),
             StoreError::NotMembers { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "not_members"),
@@ -164,6 +166,21 @@ impl From<ShardsError> for ApiError {
     fn from(error: ShardsError) -> Self {
         let (status, code) = match &error {
             ShardsError::Document(DocumentError::Store(store)) => return store.clone().into(),
+            ShardsError::OtherCluster {
+                other,
+                plain,
+                named,
+            } => {
+                let fuller = FullerError {
+                    cluster: other.to_string(),
+                    error: (**named).clone().into(),
+                };
+                let fuller = Some(Box::new(fuller));
+                return Self {
+                    fuller,
+                    ..(**plain).clone().into()
+                };
+            }
             ShardsError::Invalid { .. } => (StatusCode::BAD_REQUEST, "invalid"),
             ShardsError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
             ShardsError::Exists(_) => (StatusCode::CONFLICT, "exists"),

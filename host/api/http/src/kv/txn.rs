@@ -8,8 +8,10 @@ use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::kv::{Item, Txn, TxnComparison, TxnOutcome, TxnStep};
 use portolan_kv::{Comparison, Expectation, Step, Transaction};
 
+use super::ENCODED;
+use crate::computed::encoded;
 use crate::identity::Client;
-use crate::json::{self, Json};
+use crate::json::{self, Encoded};
 use crate::{ApiError, Shared};
 
 /// The store takes 8 MiB at once; JSON needs more for them.
@@ -20,7 +22,7 @@ pub(crate) async fn run(
     State(state): Shared,
     client: Client,
     request: Request,
-) -> Result<Json<TxnOutcome>, ApiError> {
+) -> Result<Encoded<TxnOutcome>, ApiError> {
     let body = json::read(request, BODY_LIMIT).await?;
     let txn: Txn = json::parse(&body, "")?;
     let transaction = Transaction {
@@ -28,13 +30,26 @@ pub(crate) async fn run(
         then: each("then", txn.then, |it| step(it, &client))?,
         otherwise: each("else", txn.otherwise, |it| step(it, &client))?,
     };
+    drop(body);
+    client
+        .reserve(ENCODED * state.kv.bytes_to_read(&transaction))
+        .await?;
     let outcome = state.kv.transact(&transaction).await?;
-    let items = outcome.items.into_iter();
-    Ok(Json(TxnOutcome {
-        succeeded: outcome.succeeded,
-        revision: outcome.revision,
-        items: items.map(|item| Some(Item::new(item?, true))).collect(),
-    }))
+    let bytes = outcome
+        .items
+        .iter()
+        .flatten()
+        .map(|it| it.value.len())
+        .sum();
+    let encode = move || {
+        let items = outcome.items.into_iter();
+        Encoded::of(&TxnOutcome {
+            succeeded: outcome.succeeded,
+            revision: outcome.revision,
+            items: items.map(|item| Some(Item::new(item?, true))).collect(),
+        })
+    };
+    encoded(bytes, encode).await
 }
 
 /// Converts a list; an error names the place in it.

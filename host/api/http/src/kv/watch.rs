@@ -1,6 +1,7 @@
 //! `GET /api/v1/kv/watch`: changes as server-sent events. Their text is written once for all watchers of a prefix.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
@@ -15,6 +16,7 @@ use portolan_kv::{Change, Deflated, GzipStream, Position, WatchUpdate, Watcher};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::computed::encoded;
 use crate::identity::Client;
 use crate::openapi::Operation;
 use crate::params::Params;
@@ -104,7 +106,7 @@ struct EventStream {
 impl EventStream {
     /// The next events, and itself unless it has ended.
     async fn next(mut self) -> (Bytes, Option<Self>) {
-        let piece = match self.watcher.next().await {
+        let piece = match self.update().await {
             Ok(WatchUpdate::Changes(changes)) => match &mut self.gzip {
                 Some(gzip) => gzip.add(changes.deflated(encode).await),
                 None => changes.encoded(encode),
@@ -116,15 +118,23 @@ impl EventStream {
                 self.own(event.text("progress", Some(at))).await
             }
             Err(error) => {
-                let event = WatchEvent::End {
-                    error: error.into(),
-                };
+                let event = WatchEvent::End { error };
                 let last = self.own(event.text("error", None)).await;
                 let end = self.gzip.map(GzipStream::finish).unwrap_or_default();
                 return ([last, end].concat().into(), None);
             }
         };
         (piece, Some(self))
+    }
+
+    /// The next update, whose changes are encoded.
+    async fn update(&mut self) -> Result<WatchUpdate, ApiError> {
+        let update = self.watcher.next().await?;
+        if let WatchUpdate::Changes(changes) = &update {
+            let changes = Arc::clone(changes);
+            encoded(changes.bytes_to_encode(), move || changes.encoded(encode)).await?;
+        }
+        Ok(update)
     }
 
     /// The bytes of an event that no other watch shares.

@@ -84,13 +84,13 @@ const CODES: &[(u16, &str, &str)] = &[
     (503, "role_changed", "the role was replaced while the request ran; nothing was changed"),
     (503, "shutting_down", "this member stops"),
     (503, "starting", "this member starts"),
-    (503, "too_many_bodies", "other bodies take all the memory for bodies"),
+    (503, "too_many_bodies", "other requests and answers take all the memory for them; nothing was changed"),
     (503, "too_many_connections", "running requests take all connections that the member can afford"),
     (503, "unavailable", "it may work later without any change"),
     (504, "stalled", "a new member does not catch up"),
     (504, "unknown_outcome", "it may or may not have happened"),
     (507, "disk", "a disk is full or fails"),
-    (507, "store_full", "the store has reached its limit; deletes still work"),
+    (507, "store_full", "the store has reached its limit, or a disk is nearly full; deletes still work"),
 ];
 
 /// The answer with this status; none if the form reports errors with 200.
@@ -105,7 +105,7 @@ pub(super) fn failure(form: Form, status: u16) -> Option<Value> {
         "type": "object",
         "required": ["code", "message"],
         "properties": {
-            "code": {"type": "string", "enum": Vec::from_iter(codes.map(|it| it.1))},
+            "code": {"type": "string", "x-extensible-enum": Vec::from_iter(codes.map(|it| it.1))},
             "message": reason,
             "at": text("Where in the request it was wrong."),
             "field": text("The path of the wrong field, if `at` is a position in the text or the word `query`."),

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 /// A type has another schema in requests than in answers: a field with a default may be missing only in requests.
 /// The names of those for requests end with this.
-const INPUT: &str = "Input";
+pub(super) const INPUT: &str = "Input";
 
 /// Collects the schemas of all types that operations use.
 pub(crate) struct Schemas {

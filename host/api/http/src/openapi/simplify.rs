@@ -4,15 +4,25 @@
 
 use serde_json::{Map, Value, json};
 
+use super::schemas::INPUT;
 use super::unions;
 
 type Keywords = Map<String, Value>;
+
+/// The enums of answers that can never gain a value.
+const CLOSED: [&str; 3] = ["AddressType", "All", "Family"];
 
 /// Rewrites all schemas of a description.
 pub(super) fn simplify(document: &mut Value) {
     if let Value::Object(schemas) = &mut document["components"]["schemas"] {
         unions::name_variants(schemas);
         schemas.values_mut().for_each(rewrite);
+        let of_answers = schemas
+            .iter_mut()
+            .filter(|(name, _)| !name.ends_with(INPUT));
+        for (_, schema) in of_answers.filter(|(name, _)| !CLOSED.contains(&name.as_str())) {
+            open(schema);
+        }
     }
     rewrite_below(&mut document["paths"]);
 }
@@ -65,7 +75,13 @@ fn enums(schema: &mut Keywords) {
         schema.insert("enum".into(), json!([constant]));
     }
     let is_constant = |it: &Value| it["const"].is_string() || it["enum"][0].is_string();
-    let Some(choices) = schema.get("oneOf").and_then(Value::as_array) else {
+    // An enum that keeps the words of later releases is an `anyOf`.
+    let keyword = if schema.contains_key("anyOf") {
+        "anyOf"
+    } else {
+        "oneOf"
+    };
+    let Some(choices) = schema.get(keyword).and_then(Value::as_array) else {
         return;
     };
     if !choices.iter().all(is_constant) {
@@ -83,8 +99,18 @@ fn enums(schema: &mut Keywords) {
     }
     schema.insert("enum".into(), json!(values));
     schema.insert("type".into(), "string".into());
-    schema.remove("oneOf");
+    schema.remove(keyword);
     describe(schema, &meanings);
+}
+
+/// A client that validates an `enum` fails on a value of a later release. So it becomes a string that lists today's.
+fn open(schema: &mut Value) {
+    if let Value::Object(schema) = schema
+        && let Some(values) = schema.remove("enum")
+    {
+        schema.insert("x-extensible-enum".into(), values);
+        describe(schema, "\n\nLater releases may add values.");
+    }
 }
 
 /// Most languages have no type for `null` alone.

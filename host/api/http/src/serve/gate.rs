@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tower::{Service as _, ServiceExt as _};
 
 use super::exchange::Exchange;
+use super::pace::{Pacer, is_short};
 use crate::form::Form;
 use crate::middleware::panicked;
 use crate::route::Answer;
@@ -70,8 +71,10 @@ impl StartupGate {
         &self,
         request: Request<Incoming>,
         slot: Arc<Slot>,
+        pacer: Pacer,
     ) -> impl Future<Output = Result<Response, Infallible>> + use<> {
-        let (mut request, answered) = Upload::of(request);
+        let (request, answered) = Upload::of(request);
+        let mut request = request.map(|body| pacer.pace(body));
         let form = Form::of(request.uri().path());
         let (exchange, answer) = match Exchange::begin(slot, &mut request) {
             Ok(exchange) => (Some(exchange), self.route(request, form)),
@@ -83,7 +86,7 @@ impl StartupGate {
                 return Ok(response);
             };
             exchange
-                .end(response)
+                .end(response.map(|body| pacer.pace(body)))
                 .or_else(|error| Ok(form.respond(error)))
         })
     }
@@ -91,7 +94,7 @@ impl StartupGate {
     fn route(&self, request: Request<Body>, form: Form) -> Answer {
         let answered = |Ok(response): Result<Response, Infallible>| response;
         match self.0.router.get() {
-            Some((router, _)) if is_quick(request.uri().path()) => {
+            Some((router, _)) if is_quick(&request) => {
                 match self.0.shortcuts.get().and_then(|it| it.find(&request)) {
                     Some(shortcut) => shortcut(request),
                     None => router.clone().call(request).map(answered).boxed(),
@@ -115,11 +118,15 @@ impl StartupGate {
     }
 }
 
-/// Whether a path's work is bounded by the size of its request, and not by that of the store.
-fn is_quick(path: &str) -> bool {
-    matches!(
+/// Whether a request's work is short: it is bounded by the size of the request, and not by that of the store. Such a
+/// handler encodes long values elsewhere.
+fn is_quick(request: &Request<Body>) -> bool {
+    let path = request.uri().path();
+    let is_of_keys = path.starts_with("/api/v1/kv/") && path != "/api/v1/kv/watch";
+    let is_bounded = matches!(
         path,
         "/write" | "/read" | "/healthz" | "/readyz" | PEER_PATH
-    ) || path.starts_with("/api/v1/kv/")
-        || path.ends_with("/keep-alive")
+    ) || is_of_keys
+        || path.ends_with("/keep-alive");
+    is_bounded && is_short(request.body())
 }

@@ -45,10 +45,15 @@ impl Shards {
         let owner: Option<Stored<ClusterRef>> =
             self.store.load(key, Consistency::Linearizable).await?;
         match owner {
-            Some(Stored { document, .. }) => Err(ShardsError::Exists(format!(
-                "node {addr} belongs to cluster {} in namespace {}",
-                document.cluster, document.namespace
-            ))),
+            Some(Stored { document, .. }) => Err(ShardsError::OtherCluster {
+                plain: ShardsError::Exists(format!("node {addr} belongs to another cluster"))
+                    .into(),
+                named: Box::new(ShardsError::Exists(format!(
+                    "node {addr} belongs to cluster {} in namespace {}",
+                    document.cluster, document.namespace
+                ))),
+                other: document,
+            }),
             None => Ok(()),
         }
     }

@@ -284,9 +284,18 @@ impl Shards {
                 .as_deref()
                 .unwrap_or(other.cluster.as_str());
             if other != *owner && !cluster.mode.is_sharded() && theirs == name {
-                return Err(ShardsError::Conflict(format!(
+                let plain = format!(
+                    "clients know another replica set as {name}: choose another `sentinel_name`"
+                );
+                let named = format!(
                     "clients know {other} as {name}: give one of the two another `sentinel_name`"
-                )));
+                );
+                let [plain, named] = [plain, named].map(|it| Box::new(ShardsError::Conflict(it)));
+                return Err(ShardsError::OtherCluster {
+                    other,
+                    plain,
+                    named,
+                });
             }
         }
         Ok(())

@@ -10,7 +10,9 @@ use portolan_store::log::InventoryWriter;
 use portolan_store::machine;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
+
+use super::room::{self, DiskRoom};
+use crate::member::WeakMember;
 
 /// How often the directory is checked.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -66,6 +68,11 @@ impl Directories {
         })
     }
 
+    pub(crate) fn room(&self) -> io::Result<DiskRoom> {
+        let inner = self.known.iter().skip(1);
+        DiskRoom::measure(&self.data, inner.map(|(path, _)| path.as_path()))
+    }
+
     /// The trouble at this moment; blocks as long as the disk does.
     fn probe(&self) -> Option<DiskTrouble> {
         for (path, known) in &self.known {
@@ -112,24 +119,23 @@ impl Debounce {
     }
 }
 
-/// Keeps `trouble` and the log's inventory up to date until the member stops.
+/// Keeps `trouble`, the room and the log's inventory up to date until the member stops.
 pub(crate) async fn follow_disk(
-    stop: CancellationToken,
+    member: WeakMember,
     directories: Directories,
     log: Arc<InventoryWriter>,
     trouble: watch::Sender<Option<DiskTrouble>>,
 ) {
     let mut debounce = Debounce::default();
-    // Nobody listens once the member is gone.
-    while !stop.is_cancelled() && !trouble.is_closed() {
+    while member.running().is_some() {
         let (here, log) = (directories.clone(), log.clone());
         let mut probe = tokio::task::spawn_blocking(move || {
             // The check below reports whatever keeps the inventory from being written.
             let _ = log.write();
-            here.probe()
+            (here.probe(), here.room().ok())
         });
-        let found = match tokio::time::timeout(SUSTAINED, &mut probe).await {
-            Ok(found) => debounce.filter(found.ok().flatten(), Instant::now()),
+        let (found, room) = match tokio::time::timeout(SUSTAINED, &mut probe).await {
+            Ok(found) => found.unwrap_or_default(),
             Err(_) => {
                 let path = directories.data.clone();
                 publish(&trouble, Some(DiskTrouble::Silent { path }));
@@ -137,7 +143,10 @@ pub(crate) async fn follow_disk(
                 continue;
             }
         };
-        publish(&trouble, found);
+        publish(&trouble, debounce.filter(found, Instant::now()));
+        if let Some((member, room)) = member.running().zip(room) {
+            room::update(&member, room).await;
+        }
         tokio::time::sleep(INTERVAL).await;
     }
 }

@@ -1,6 +1,8 @@
 //! The life of a member: its [`start`], whether it is ready to serve, its failure, and its shutdown.
 
+pub(crate) mod compaction;
 pub(crate) mod disk;
+pub(crate) mod room;
 pub(crate) mod start;
 
 use std::time::Duration;
@@ -9,6 +11,7 @@ use portolan_store::{Checkpointer, Consistency};
 use tokio::sync::watch;
 
 use self::disk::DiskTrouble;
+use self::room::{DiskRoom, Rooms};
 use crate::election::transfer;
 use crate::error::Error;
 use crate::member::{Core, Member, SILENCE};
@@ -31,6 +34,7 @@ pub(crate) struct LifecycleState {
     /// Why this member cannot continue, once it cannot.
     failure: watch::Sender<Option<String>>,
     disk: watch::Receiver<Option<DiskTrouble>>,
+    rooms: Rooms,
 }
 
 impl Lifecycle<'_> {
@@ -92,6 +96,11 @@ impl Lifecycle<'_> {
     /// What has been wrong with the data directory for ten seconds or more.
     pub fn disk_trouble(self) -> Option<DiskTrouble> {
         self.state.disk.borrow().clone()
+    }
+
+    /// The room on its disk, as of about a second ago.
+    pub fn disk_room(self) -> DiskRoom {
+        self.state.rooms.own()
     }
 
     /// Waits until the member's disk or Raft core has failed for good, and returns the reason. The daemon

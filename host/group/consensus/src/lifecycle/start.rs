@@ -7,7 +7,7 @@ use std::time::Duration;
 use portolan_store::log::LogStore;
 use portolan_store::{
     Boot, Checkpoint, CheckpointError, Checkpointer, Incarnation, MemberNode, Raft, State,
-    StateMachine, Store, machine,
+    StateMachine, Store,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -18,14 +18,15 @@ use crate::election::eligibility::may_campaign;
 use crate::election::heartbeats;
 use crate::error::StartError;
 use crate::history::{self, HistoryChecker, boots, match_index};
-use crate::lifecycle::LifecycleState;
 use crate::lifecycle::disk::{self, Directories};
+use crate::lifecycle::room::{self, Rooms};
+use crate::lifecycle::{LifecycleState, compaction};
 use crate::member::read_gate::ReadGate;
 use crate::member::write_gate::WriteGate;
 use crate::member::{Core, Inner, Leadership, Member, backpressure, forward, quorum_check};
 use crate::membership::{invitation, join, moving, rejoin, voter_change};
 use crate::monitor::telemetry::Telemetry;
-use crate::monitor::{observe, round_trips};
+use crate::monitor::{observe, pauses, round_trips};
 use crate::offline::founding::found_in;
 use crate::options::{Options, StartMode};
 use crate::peers::{Peers, RefusalLog};
@@ -40,8 +41,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     telemetry.limit_bytes.set(limit.unwrap_or(i64::MAX));
 
     let dir = DataDir::open(&options.data)?;
-    machine::probe(dir.path(), machine::MIN_FREE_BYTES)
-        .map_err(StartError::io("write files in", dir.path()))?;
+    room::make_room(&dir)?;
     // From here on, the daemon's listener can speak TLS.
     options.tls.open(&dir.tls()?)?;
     let mut group = identify(dir, &options).await?;
@@ -65,6 +65,9 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     renewal::renew(&group, &state);
     renewal::check(&group)?;
     let directories = Directories::of(group.dir.path(), [group.dir.log(), group.dir.state()])
+        .map_err(StartError::io("look at", group.dir.path()))?;
+    let room = directories
+        .room()
         .map_err(StartError::io("look at", group.dir.path()))?;
 
     let store = Store::new(state, &checkpoint, &log);
@@ -138,6 +141,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
             checkpointer: checkpointer.clone(),
             failure: watch::Sender::new(None),
             disk,
+            rooms: Rooms::new(room),
         },
         renewal: Default::default(),
         checker,
@@ -151,6 +155,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     backpressure::answer(&member);
     quorum_check::answer(&member);
     rejoin::answer(&member);
+    room::answer(&member);
 
     let (weak, stop) = (member.downgrade(), &member.core().stop);
     tokio::spawn(observe::report_end(
@@ -168,11 +173,14 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     ));
     tokio::spawn(observe::follow_core(weak.clone()));
     tokio::spawn(disk::follow_disk(
-        stop.clone(),
+        weak.clone(),
         directories,
         inventory,
         disk_sender,
     ));
+    tokio::spawn(compaction::follow(weak.clone()));
+    let longest = member.core().telemetry.longest_pause_seconds.clone();
+    tokio::spawn(pauses::measure(longest, stop.clone()));
     tokio::spawn(boots::report(weak.clone(), boot));
     tokio::spawn(match_index::follow(weak.clone()));
     tokio::spawn(history::follow(weak.clone()));

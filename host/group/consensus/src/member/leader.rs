@@ -44,6 +44,7 @@ impl Member {
         self.core().check_history()?;
         self.check_quota(&txn)?;
         backpressure::check(self, txn.bytes()).await?;
+        self.check_room(&txn).await?;
         let span = portolan_trace::child!("raft.replicate", changes = txn.ops.len());
         let steered = txn.ops.iter().filter_map(|op| op.key_in(Space::Steering));
         portolan_trace::Cause::remember(&span, steered);

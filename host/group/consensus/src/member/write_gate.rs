@@ -16,6 +16,8 @@ use tokio::sync::{mpsc, oneshot};
 
 /// The most entries of one round, and of one message.
 pub(crate) const ROUND: usize = 1_024;
+/// A round takes no more writes once it has this many bytes: the Raft core encodes it without a pause.
+const ROUND_BYTES: u64 = 1 << 20;
 /// How long a round holds the next one back. One that takes longer waits for distant members, or has no majority.
 const HOLDS_FOR: Duration = Duration::from_millis(5);
 
@@ -42,9 +44,8 @@ impl WriteGate {
     pub(crate) fn start(raft: Raft) -> Self {
         let (waiters, mut inbox) = mpsc::channel(ROUND);
         tokio::spawn(async move {
-            let mut waiting = Vec::new();
-            while inbox.recv_many(&mut waiting, ROUND).await > 0 {
-                let mut round = Box::pin(round(raft.clone(), std::mem::take(&mut waiting)));
+            while let Some(waiting) = next_round(&mut inbox).await {
+                let mut round = Box::pin(round(raft.clone(), waiting));
                 if tokio::time::timeout(HOLDS_FOR, &mut round).await.is_err() {
                     tokio::spawn(round);
                 }
@@ -71,6 +72,20 @@ impl WriteGate {
         sent.map_err(|_| Fatal::Stopped)?;
         answer.await.map_err(|_| Fatal::Stopped)?
     }
+}
+
+/// Waits for a write, and takes those behind it that fit.
+async fn next_round(inbox: &mut mpsc::Receiver<PendingWrite>) -> Option<Vec<PendingWrite>> {
+    let mut next = Some(inbox.recv().await?);
+    let (mut round, mut bytes) = (Vec::with_capacity(inbox.len() + 1), 0);
+    while let Some(write) = next {
+        let (_, (_, PendingBytes(_, size))) = &write;
+        bytes += size;
+        round.push(write);
+        let has_room = bytes < ROUND_BYTES && round.len() < ROUND;
+        next = has_room.then(|| inbox.try_recv().ok()).flatten();
+    }
+    Some(round)
 }
 
 /// Proposes writes, and answers each. A writer that is gone needs no answer.

@@ -175,6 +175,8 @@ pub(crate) async fn follow_core(member: WeakMember) {
         telemetry.learners.set(learners as i64);
         let log_bytes = member.core().log.disk_bytes();
         telemetry.log_disk_bytes.set(log_bytes as i64);
+        let free_bytes = member.lifecycle().disk_room().free;
+        telemetry.disk_free_bytes.set(free_bytes as i64);
         telemetry.live_bytes.set(store.live_bytes() as i64);
         for space in Space::ALL {
             let keys = telemetry.keys.with_label_values(&[&space.to_string()]);

@@ -3,7 +3,8 @@
 use portolan_store::CheckpointMetrics;
 use prometheus::core::Collector;
 use prometheus::{
-    Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
+    Gauge, Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
+    Registry,
 };
 
 /// Counters and histograms that the log, the checkpoint and the peers feed as they work. Gauges that
@@ -11,6 +12,8 @@ use prometheus::{
 pub(crate) struct Telemetry {
     pub log_fsync_seconds: Histogram,
     pub log_disk_bytes: IntGauge,
+    pub disk_free_bytes: IntGauge,
+    pub longest_pause_seconds: Gauge,
     pub checkpoint: CheckpointMetrics,
     pub keys: IntGaugeVec,
     pub live_bytes: IntGauge,
@@ -54,6 +57,17 @@ impl Telemetry {
             log_disk_bytes: gauge(
                 "portolan_raft_log_disk_bytes",
                 "Size of the Raft log on disk.",
+            )?,
+            disk_free_bytes: gauge(
+                "portolan_disk_free_bytes",
+                "Free space on the file system of the data directory.",
+            )?,
+            longest_pause_seconds: registered(
+                registry,
+                Gauge::new(
+                    "portolan_raft_longest_pause_seconds",
+                    "The longest time that the Raft core's thread was held up in the last one to two minutes.",
+                )?,
             )?,
             checkpoint: CheckpointMetrics {
                 seconds: histogram(

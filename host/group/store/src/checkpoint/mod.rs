@@ -86,6 +86,20 @@ impl Checkpoint {
         Ok((checkpoint, state))
     }
 
+    /// The last log entry that the checkpoint in `root` reflects, if it is whole. Nothing is written to its disk: sled
+    /// opens a copy of the catalogue elsewhere.
+    pub fn peek(root: &Path) -> Option<LogId> {
+        let read_copy = |place: PathBuf| {
+            let copy = tempfile::tempdir_in(place).ok()?;
+            catalogue::copy(&root.join(CATALOGUE), copy.path()).ok()?;
+            Catalogue::open(copy.path()).ok()?.read().ok()?
+        };
+        let places = [std::env::temp_dir(), "/dev/shm".into()];
+        let entry = places.into_iter().find_map(read_copy)?;
+        RowsFile::open(&rows_path(root, entry.file), entry.extent, |_, _, _| ()).ok()?;
+        entry.applied
+    }
+
     /// Moves a damaged checkpoint into a new directory in `root`, and returns that directory.
     pub fn set_aside(root: &Path) -> std::io::Result<PathBuf> {
         let damaged = (1u32..)
@@ -114,9 +128,9 @@ impl Checkpoint {
         self.catalogue.void_ops(self.entry.applied)
     }
 
-    /// Whether to [`rewrite`](Self::rewrite) it, with this many bytes of live data.
-    pub(crate) fn is_stale(&self, live_bytes: u64) -> bool {
-        self.entry.extent.bytes > 2 * live_bytes + SLACK
+    /// Whether to [`rewrite`](Self::rewrite) it, with this many bytes of live data and of changes.
+    pub(crate) fn is_stale(&self, live_bytes: u64, changed_bytes: u64) -> bool {
+        self.entry.extent.bytes + changed_bytes > 2 * live_bytes + SLACK
     }
 
     /// Appends what changed since the last commit or rewrite; returns when it is on disk. After an error

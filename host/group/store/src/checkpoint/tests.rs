@@ -131,7 +131,7 @@ fn the_file_stays_in_proportion_to_the_live_data() {
         for key in 0..100 {
             living.put(Space::User, &format!("k{key}"), &value);
         }
-        if checkpoint.is_stale(living.state.live_bytes()) {
+        if checkpoint.is_stale(living.state.live_bytes(), 0) {
             checkpoint.rewrite(&living.state).unwrap();
         }
         living.commit(&mut checkpoint);

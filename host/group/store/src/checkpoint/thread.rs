@@ -185,7 +185,9 @@ impl CheckpointThread {
             false => Ok(()),
         };
         let written = noted.and_then(|()| {
-            if self.checkpoint.is_stale(image.0.live_bytes()) {
+            let values = changes.rows.values().flatten();
+            let changed = values.map(|it| it.value.len() as u64).sum();
+            if self.checkpoint.is_stale(image.0.live_bytes(), changed) {
                 return self.checkpoint.rewrite(&image.0);
             }
             // While an image is held, every change copies the leaf that it touches.

@@ -3,13 +3,14 @@
 //! The crate `raft-log` provides the file format, its checksums and its recovery. This module adds a group
 //! commit that turns many appends into one fsync (`flush`), a record encoding that tells a torn tail from
 //! a flipped bit (`codec`), and a recovery that knows what the log must contain (`inventory`, `open`,
-//! `tail`).
+//! `tail`). `reclaim` frees a log on a full disk.
 
 mod codec;
 mod error;
 mod flush;
 mod inventory;
 mod open;
+mod reclaim;
 mod store;
 mod tail;
 
@@ -18,6 +19,7 @@ pub use error::LogError;
 pub use flush::Fsyncs;
 pub use inventory::InventoryWriter;
 pub use open::Location;
+pub use reclaim::reclaim;
 pub use store::LogStore;
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use raft_log::api::raft_log_writer::RaftLogWriter;
 use super::codec::{StoredLogId, StoredVote};
 use super::flush::LogTypes;
 use super::inventory::{self, Inventory, InventoryWriter, LogFile, Loss};
-use super::{LogError, tail};
+use super::{LogError, reclaim, tail};
 use crate::machine::{self, IoError};
 
 /// Entries in memory, so that replication and apply rarely read the disk.
@@ -70,10 +70,11 @@ pub(super) fn open(
     }
     .map_err(|error| at.refused(&error))?;
 
+    let write = |error| LogError::Io(IoError::context("write the log in", &at.dir)(error));
+    reclaim::finish(&at.dir, &mut log).map_err(write)?;
     if let Some(loss) = missing_entries(&log, &known, &present).map_err(read)? {
         return Err(at.lost(loss));
     }
-    let write = |error| LogError::Io(IoError::context("write the log in", &at.dir)(error));
     restore_vote(&mut log, &known).map_err(write)?;
     let writer = InventoryWriter::start(at.inventory.clone(), file_bytes, &log)
         .map_err(IoError::context("write", &at.inventory))?;

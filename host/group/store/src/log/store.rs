@@ -80,6 +80,14 @@ impl LogStore {
         self.log.with(|log| log.on_disk_size())
     }
 
+    /// The last entry of the files that can go so that at most `kept` bytes stay, or as few as possible.
+    pub fn last_before(&self, kept: u64) -> Option<u64> {
+        let stat = self.log.with(|log| log.stat());
+        let (end, files) = (stat.open_chunk.global_end, &stat.closed_chunks);
+        let file = files.iter().find(|file| end - file.global_end <= kept);
+        Some(file.or(files.last())?.log_state.last()?.0.index)
+    }
+
     /// Returns when everything appended so far is on disk.
     pub(super) async fn flush(&self) -> io::Result<()> {
         let (done, wait) = oneshot::channel();

@@ -1,11 +1,11 @@
 //! An OpenAPI document as facts: routes, parameters, and the fields of requests and of successful answers, with their
 //! types and words. Bounds and patterns are not among them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{OPENAPI, description, of_releases};
+use super::{OPENAPI, ROOT, description, of_releases};
 
 /// The routes of a release without an OpenAPI document, as `METHOD PATH`.
 const ROUTES: &str = "routes.txt";
@@ -135,6 +135,7 @@ impl Facts {
         let types = types.filter(|it| usage.is_request || *it != "null");
         self.offered.extend(types.map(|it| format!("{at} as {it}")));
         let words = items(&schema["enum"]).chain(schema.get("const"));
+        let words = words.chain(items(&schema["x-extensible-enum"]));
         self.offered.extend(words.map(|it| format!("{at} = {it}")));
         for name in items(&schema["required"]).filter(|_| !usage.is_choice) {
             match usage.is_request {
@@ -234,6 +235,82 @@ fn a_route_a_field_or_a_word_that_goes_is_noticed() {
         assert!(
             broken.iter().any(|it| it.ends_with(expected)),
             "{pointer}: {broken:#?}"
+        );
+    }
+}
+
+/// The route of each operation id.
+fn operations(document: &str) -> BTreeMap<String, String> {
+    let document: Value = serde_json::from_str(document).unwrap();
+    let mut operations = BTreeMap::new();
+    for (path, methods) in fields(&document["paths"]) {
+        for (method, operation) in fields(methods) {
+            operations.insert(
+                operation["operationId"].as_str().unwrap().to_owned(),
+                route(method, path),
+            );
+        }
+    }
+    operations
+}
+
+fn upgrade_notes() -> String {
+    std::fs::read_to_string(format!("{ROOT}/docs/upgrade.md")).unwrap()
+}
+
+#[test]
+fn an_operation_id_keeps_its_route() {
+    let (today, notes) = (operations(&description()), upgrade_notes());
+    for (file, text) in of_releases(OPENAPI) {
+        for (id, route) in operations(&text) {
+            let has_moved_in_0_2 =
+                route.contains("/dns/webhooks") && file.to_string_lossy().contains("/0.1.0-");
+            match has_moved_in_0_2 {
+                true => assert!(
+                    notes.contains(&format!("`{id}`")),
+                    "Upgrade does not name {id}"
+                ),
+                false => assert_eq!(today.get(&id), Some(&route), "{id} of {}", file.display()),
+            }
+        }
+    }
+}
+
+/// The values of an enum, however it is written.
+fn values(schema: &Value) -> BTreeSet<&str> {
+    let listed = items(&schema["enum"]).chain(items(&schema["x-extensible-enum"]));
+    let listed = listed.chain(schema.get("const")).filter_map(Value::as_str);
+    listed
+        .chain(items(&schema["oneOf"]).flat_map(values))
+        .collect()
+}
+
+#[test]
+fn a_closed_enum_of_an_answer_has_not_grown_unless_the_upgrade_notes_say_so() {
+    let (today, notes) = (
+        serde_json::from_str::<Value>(&description()).unwrap(),
+        upgrade_notes(),
+    );
+    for (file, text) in of_releases(OPENAPI) {
+        let old: Value = serde_json::from_str(&text).unwrap();
+        for (name, schema) in fields(&old["components"]["schemas"]) {
+            let is_closed = !values(schema).is_empty()
+                && !name.ends_with("Input")
+                && schema["x-extensible-enum"].is_null();
+            let has_grown =
+                !values(&today["components"]["schemas"][name]).is_subset(&values(schema));
+            let is_told = notes.contains(&format!("`{name}`"));
+            assert!(
+                !is_closed || !has_grown || is_told,
+                "{name} of {}",
+                file.display()
+            );
+        }
+    }
+    for name in ["PluginKind", "TroubleKind", "ClusterEventKind"] {
+        assert!(
+            today["components"]["schemas"][name]["enum"].is_null(),
+            "{name} is closed"
         );
     }
 }

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use portolan_consensus::Member;
 use portolan_types::{MemberId, Trouble, TroubleKind, now_ms};
 
-use super::{certificate, workers};
+use super::{certificate, store, workers};
 use crate::conditions::{ConditionSource, Conditions};
 
 /// The view says why the member cannot serve, if it cannot.
@@ -21,6 +21,7 @@ impl ConditionSource for Member {
         let mix_ups = mix_ups.map(|text| Trouble::new(TroubleKind::MemberMixUp, id, text));
         let disk = self.lifecycle().disk_trouble();
         let disk = disk.map(|it| Trouble::new(TroubleKind::Disk, id, format!("member {id}: {it}")));
+        let disk = disk.or_else(|| store::disk(id, self.lifecycle().disk_room(), self.quota()));
         // The workers of a member that is not ready fail for the same reason: one trouble, not many.
         let failing = match &not_ready {
             None => workers::failing(id, &self.workers(), now_ms()),

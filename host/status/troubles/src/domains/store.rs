@@ -1,7 +1,7 @@
-//! Room in the store.
+//! Room in the store and on the disk.
 
-use portolan_consensus::Quota;
-use portolan_types::{Trouble, TroubleKind};
+use portolan_consensus::{DiskRoom, Quota};
+use portolan_types::{MemberId, Trouble, TroubleKind};
 
 /// The trouble with a store that fills up, if there is one.
 pub(super) fn trouble(room: Quota) -> Option<Trouble> {
@@ -25,4 +25,16 @@ pub(super) fn trouble(room: Quota) -> Option<Trouble> {
         room.users
     );
     Some(Trouble::new(kind, "store", text))
+}
+
+/// The trouble with a member's disk that fills up, if there is one.
+pub(super) fn disk(id: MemberId, room: DiskRoom, quota: Quota) -> Option<Trouble> {
+    let [free, total, live, most] =
+        [room.free, room.total, quota.used(), room.capacity()].map(|bytes| bytes >> 20);
+    let text = format!(
+        "the disk of member {id} is nearly full: {free} of {total} MiB are free. It has {live} MiB of live data, and \
+         users' writes are refused at {most} MiB. Make room on its file system, or delete keys"
+    );
+    let is_nearly_full = room.is_nearly_full(quota.used());
+    is_nearly_full.then(|| Trouble::new(TroubleKind::Disk, id, text))
 }

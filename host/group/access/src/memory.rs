@@ -1,0 +1,166 @@
+//! The memory that requests hold: each byte counts against the budget of its client, and against that of all clients.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use portolan_text::MAX_TREE_BYTES as BUILT;
+use tokio::sync::Semaphore;
+
+const MIB: usize = 1 << 20;
+
+/// What memory is used for. Each use has its own share of a budget. A request takes them in this order, so no two
+/// requests wait for each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MemoryUse {
+    /// A short body, which must not wait behind long ones.
+    ShortBody,
+    /// A long body.
+    Body,
+    /// What a handler builds: the parsed body, or the answer.
+    Built,
+    /// An answer, until its last byte is sent.
+    Answer,
+}
+
+/// A share for each use, with its size. One permit stands for a KiB.
+#[derive(Debug)]
+pub(crate) struct Budget([(Semaphore, u32); 4]);
+
+impl Budget {
+    fn new(bytes: [usize; 4]) -> Arc<Self> {
+        let share = |bytes| (Semaphore::new(kib(bytes) as usize), kib(bytes));
+        Arc::new(Self(bytes.map(share)))
+    }
+
+    /// That of one client, by `access.limits.body_bytes`.
+    pub(crate) fn of_client(body_bytes: usize) -> Arc<Self> {
+        let built = BUILT.max(body_bytes.saturating_mul(16));
+        Self::new([16 * MIB, body_bytes, built, 128 * MIB])
+    }
+
+    pub(crate) fn of_all_clients() -> Arc<Self> {
+        Self::new([64 * MIB, 64 * MIB, BUILT + 128 * MIB, 512 * MIB])
+    }
+
+    /// That of the strangers behind one address: for the largest body that a public route accepts.
+    pub(crate) fn of_stranger(body_bytes: usize) -> Arc<Self> {
+        Self::new([MIB, body_bytes.min(4 * MIB), 32 * MIB, 16 * MIB])
+    }
+
+    /// Strangers keep only one another waiting.
+    pub(crate) fn of_all_strangers() -> Arc<Self> {
+        Self::new([16 * MIB, 16 * MIB, 64 * MIB, 64 * MIB])
+    }
+
+    /// What is larger than the share takes all of it.
+    fn permits(&self, usage: MemoryUse, bytes: usize) -> (&Semaphore, u32) {
+        let (free, all) = &self.0[usage as usize];
+        (free, kib(bytes).min(*all))
+    }
+
+    async fn take(self: &Arc<Self>, usage: MemoryUse, bytes: usize) -> Option<Taken> {
+        let (free, kib) = self.permits(usage, bytes);
+        free.acquire_many(kib).await.ok()?.forget();
+        Some(Taken(Arc::clone(self), usage, kib))
+    }
+
+    fn try_take(self: &Arc<Self>, usage: MemoryUse, bytes: usize) -> Option<Taken> {
+        let (free, kib) = self.permits(usage, bytes);
+        free.try_acquire_many(kib).ok()?.forget();
+        Some(Taken(Arc::clone(self), usage, kib))
+    }
+}
+
+fn kib(bytes: usize) -> u32 {
+    u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX)
+}
+
+/// So many KiB of a share, until this is dropped.
+#[derive(Debug)]
+struct Taken(Arc<Budget>, MemoryUse, u32);
+
+impl Drop for Taken {
+    fn drop(&mut self) {
+        let Self(budget, usage, kib) = self;
+        budget.0[*usage as usize].0.add_permits(*kib as usize);
+    }
+}
+
+/// The memory of one request. It is free again when the last clone is dropped.
+#[derive(Debug, Clone)]
+pub struct RequestMemory(Arc<Account>);
+
+#[derive(Debug)]
+struct Account {
+    own: Arc<Budget>,
+    all: Arc<Budget>,
+    taken: Mutex<Vec<[Taken; 2]>>,
+}
+
+impl RequestMemory {
+    pub(crate) fn new(own: Arc<Budget>, all: Arc<Budget>) -> Self {
+        let taken = Mutex::default();
+        Self(Arc::new(Account { own, all, taken }))
+    }
+
+    /// An empty account with the same budgets, for what outlasts this one.
+    #[must_use]
+    pub fn successor(&self) -> Self {
+        Self::new(Arc::clone(&self.0.own), Arc::clone(&self.0.all))
+    }
+
+    /// The most that a request can have for a use, in bytes.
+    pub fn share(&self, usage: MemoryUse) -> usize {
+        (self.0.own.0[usage as usize].1 as usize) << 10
+    }
+
+    /// Whether it has taken any memory for a use.
+    pub fn has(&self, usage: MemoryUse) -> bool {
+        self.0.taken.lock().iter().any(|[own, _]| own.1 == usage)
+    }
+
+    /// Gives back what it has taken for a use.
+    pub fn release(&self, usage: MemoryUse) {
+        self.0.taken.lock().retain(|[own, _]| own.1 != usage);
+    }
+
+    /// Waits until both budgets have room, and takes it. The client's comes first, so that a client with many large
+    /// requests keeps only itself waiting.
+    pub async fn take(&self, usage: MemoryUse, bytes: usize) {
+        // The semaphores are never closed.
+        if let Some(own) = self.0.own.take(usage, bytes).await
+            && let Some(all) = self.0.all.take(usage, bytes).await
+        {
+            self.0.taken.lock().push([own, all]);
+        }
+    }
+
+    /// Takes room if both budgets have it now, and says whether they had.
+    pub fn try_take(&self, usage: MemoryUse, bytes: usize) -> bool {
+        let own = self.0.own.try_take(usage, bytes);
+        let both = own.and_then(|own| Some([own, self.0.all.try_take(usage, bytes)?]));
+        both.map(|both| self.0.taken.lock().push(both)).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::MemoryUse::{Body, ShortBody};
+    use super::*;
+
+    #[test]
+    fn a_client_keeps_itself_waiting_before_others_and_no_use_delays_another() {
+        let all = Budget::of_all_clients();
+        let client = || RequestMemory::new(Budget::of_client(32 * MIB), Arc::clone(&all));
+        let (first, second, third) = (client(), client(), client());
+        assert!(first.try_take(Body, 20 * MIB) && !first.try_take(Body, 20 * MIB));
+        assert!(first.take(Body, 20 * MIB).now_or_never().is_none());
+        assert!(second.try_take(Body, 30 * MIB) && !third.try_take(Body, 20 * MIB));
+        assert!(third.try_take(ShortBody, MIB) && !third.has(Body));
+        drop((first, second));
+        assert!(third.try_take(Body, 1 << 30), "alone, any body fits");
+        assert!(!client().try_take(Body, 1));
+    }
+}

@@ -1,0 +1,53 @@
+//! Keeps the log within its bounds, by what is on disk.
+//!
+//! openraft purges after a number of entries, which it counts anew from each start, and whatever their size.
+
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use crate::member::{Member, WeakMember};
+
+/// The log may have this many bytes, and half of the live data: a shorter log is sent faster than a snapshot.
+const LOG_BYTES: u64 = 64 << 20;
+/// The pause between two looks while entries are applied, and while none is.
+const BUSY: Duration = Duration::from_millis(25);
+const IDLE: Duration = Duration::from_secs(5);
+
+pub(crate) async fn follow(member: WeakMember) {
+    while let Some(member) = member.running() {
+        let (store, raft) = (member.core().store.clone(), &member.core().raft);
+        let applied = store.last_applied().map_or(0, |id| id.index);
+        let due = purge_point(&member, applied);
+        if let Some(index) = due {
+            let covered = member.core().raft_metrics().snapshot;
+            // Both return at once. The end of the Raft core is reported elsewhere.
+            if covered.is_none_or(|id| id.index < index) {
+                let _ = raft.trigger().snapshot().await;
+            }
+            let _ = raft.trigger().purge_log(index).await;
+        }
+        let stop = member.core().stop.clone();
+        drop(member);
+        if due.is_none() {
+            let changed = timeout(IDLE, store.applied_to(applied + 1));
+            stop.run_until_cancelled(changed).await;
+        }
+        sleep(BUSY).await;
+    }
+}
+
+/// The last entry to purge, if the log is too long. Half of the allowed bytes stay, for members that lag.
+fn purge_point(member: &Member, applied: u64) -> Option<u64> {
+    let core = member.core();
+    let purged = core.log.purged().map_or(0, |id| id.index);
+    let kept_after = applied.saturating_sub(core.options.log_keep);
+    let by_count =
+        (kept_after > purged.saturating_add(core.options.snapshot_after)).then_some(kept_after);
+    let space = member.tightest_disk().space;
+    let space = space.min(member.lifecycle().disk_room().space());
+    let allowed = (LOG_BYTES + core.store.live_bytes() / 2).min(space / 8);
+    let by_bytes = (core.log.disk_bytes() > allowed).then(|| core.log.last_before(allowed / 2));
+    let index = by_count.max(by_bytes.flatten())?.min(applied);
+    (index > purged).then_some(index)
+}
