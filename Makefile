@@ -123,11 +123,12 @@ simulate:
 ## In `PART=clusters`, nodes of Kvrocks, Redis and Valkey die, return with less
 ## data or are cut off, while shards and replica sets fail over and slots move.
 ## `SECONDS=3600` goes on for an hour, `SEED=7` replays. In `PART=sites`, 200 seeds (`RUNS=N`) try to fool the forecast.
+## `PART=soak`, only on request, checks that memory, descriptors and disk level off under mixed work.
 faults: export PORTOLAN_FAULTS_SECONDS := $(or $(SECONDS),600)
 faults: export PORTOLAN_FAULTS_SEED := $(SEED)
 faults: export PORTOLAN_FAULTS_RUNS := $(or $(RUNS),200)
-faults: daemon $(if $(filter group,$(PART)),,packages)
-	$(if $(filter-out group clusters sites,$(PART)),$(error PART is group, clusters or sites))
+faults: daemon $(if $(filter group soak,$(PART)),,packages)
+	$(if $(filter-out group clusters sites soak,$(PART)),$(error PART is group, clusters, sites or soak))
 ifeq ($(or $(PART),group),group)
 	cargo test --workspace --test faults -- --nocapture whatever_happens
 endif
@@ -137,6 +138,9 @@ ifeq ($(or $(PART),clusters),clusters)
 endif
 ifeq ($(or $(PART),sites),sites)
 	cargo test --workspace --test blackbox -- --nocapture a_site_that_is_called_safe
+endif
+ifeq ($(PART),soak)
+	cargo test --workspace --test blackbox -- --nocapture --ignored budgets::soak
 endif
 
 ## Compare with etcd and others in the same run: goals.md, growth.svg and etcd.json in target/bench. `BENCH=steer,idle`

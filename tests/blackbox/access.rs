@@ -3,6 +3,7 @@
 
 mod audit;
 mod connections;
+mod other_clusters;
 mod revocation;
 
 use std::fs;

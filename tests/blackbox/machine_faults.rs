@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use portolan_tests::{Cluster, Daemon, Disk, Process, Setup, Workload, eventually};
+use portolan_tests::{Client, Cluster, Daemon, Disk, Process, Setup, Workload, eventually};
 use tempfile::TempDir;
 
 use crate::plugin_group::prints;
@@ -21,6 +21,13 @@ fn put_aside(directory: &Path) -> String {
         .args(["-name", "damaged*"])
         .output();
     String::from_utf8(found.unwrap().stdout).unwrap()
+}
+
+/// Whether a change that is never refused for want of room has succeeded. Puts are, before the disk fails them.
+async fn delete(client: &Client) -> bool {
+    let path = format!("/api/v1/kv/{}", "k".repeat(4_000));
+    let reply = client.send("DELETE", &path, &[], "").await;
+    reply.is_ok_and(|reply| reply.status == 200)
 }
 
 #[tokio::test]
@@ -38,6 +45,9 @@ async fn a_full_disk_ends_members_and_costs_nothing() {
     // on the same disk.
     disk.fill();
     eventually("a majority has ended", async || {
+        for index in 0..3 {
+            let _ = delete(&cluster.client(index).waiting(Duration::from_secs(1))).await;
+        }
         let members = cluster.members.iter_mut();
         match members
             .filter_map(|it| it.has_ended().then_some(()))
@@ -86,7 +96,7 @@ async fn a_disk_that_is_full_or_fails_or_is_read_only_ends_a_member_and_costs_no
 
     disk.fill();
     let client = member.client();
-    while client.write("last", "lost").await.is_ok() {}
+    while delete(&client).await {}
     for refusal in ["No space left", "make room"] {
         let (status, said) = match member.is_running() {
             true => member.fails().await,

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::clients::Addresses;
 use crate::plan::{Fault, PLACES};
-use crate::users;
+use crate::{crowd, users};
 
 /// A log so short that every schedule has snapshots and purges.
 const CONFIG: &str = "
@@ -220,6 +220,7 @@ impl<'a> Group<'a> {
                 users::leave_changes_half_done(&clients, id, &mut self.rng).await;
             }
             Fault::FullStore => users::fill_store(&self.client(place)).await,
+            Fault::Crowd => self.crowd().await,
             Fault::Emptied => {
                 self.kill(place);
                 self.empty(place);
@@ -261,7 +262,8 @@ impl<'a> Group<'a> {
             Fault::AllKilled | Fault::AllPowerCut => (0..PLACES).for_each(|place| self.run(place)),
             Fault::SlowUplink => self.board.uplink(place).limit(None),
             Fault::FullStore => users::make_room(&self.client(place)).await,
-            Fault::HalfChanged
+            Fault::Crowd
+            | Fault::HalfChanged
             | Fault::Emptied
             | Fault::Removed
             | Fault::TornLog
@@ -269,6 +271,19 @@ impl<'a> Group<'a> {
             | Fault::LostLog
             | Fault::OldCopy => {}
         }
+    }
+
+    async fn crowd(&self) {
+        let leader = self.leader().await;
+        let (client, member) = (self.client(leader), &self.places[leader].member);
+        let term =
+            async || member.metrics().await.expect("the leader answers")["current_term"].clone();
+        let before = term().await;
+        assert!(before.is_u64());
+        crowd::press(&client).await;
+        let pause = member.sum("portolan_raft_longest_pause_seconds", "").await;
+        eprintln!("         the leader's longest pause: {pause:.3} s");
+        assert_eq!(term().await, before, "an election without a fault");
     }
 
     fn disk(&self, place: usize) -> &Disk {

@@ -2,7 +2,8 @@
 //!
 //! A seed is a schedule: it is printed, and `make faults SEED=…` replays it. Clients write, delete and read
 //! through all members while processes die and are suspended, disks fill up, forget and lie, members
-//! are cut off from one another or slowed down, and users hang up and fill the store ([`plan`]). After every schedule the group must be whole again, its
+//! are cut off from one another or slowed down, and users hang up and fill the store ([`plan`]).
+//! A [`crowd`] of users alone must cause no election. After every schedule the group must be whole again, its
 //! clients' history must be that of one register per key ([`history`]), and watchers must have seen each
 //! event once ([`watchers`], [`key_watchers`]). No lease may end early ([`leases`]).
 //!
@@ -17,6 +18,7 @@
 )]
 
 mod clients;
+mod crowd;
 mod group;
 mod history;
 mod key_watchers;
@@ -56,6 +58,12 @@ async fn whatever_happens_what_was_acknowledged_stays_and_nobody_sees_the_past()
             return;
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_crowd_causes_no_election() {
+    let mut group = Group::start(Program::Portolan, 1).await;
+    group.begin(Fault::Crowd, 0).await;
 }
 
 /// Plays a schedule, or as much of it as there is time for.

@@ -34,6 +34,8 @@ pub(crate) enum Fault {
     HalfChanged,
     /// Users' keys fill the store, through it.
     FullStore,
+    /// Users ask the leader for much at once.
+    Crowd,
     /// Its directory is empty, and it is started as before.
     Emptied,
     /// It is taken out of the group while it runs.
@@ -72,7 +74,8 @@ impl Fault {
 
     /// Faults that happen alone. A member that loses its promises without knowing it is more than Raft
     /// allows for, unless the others hold everything. Filling the store needs a group that takes writes.
-    const ALONE: [Fault; 7] = [
+    const ALONE: [Fault; 8] = [
+        Fault::Crowd,
         Fault::FullStore,
         Fault::TornLog,
         Fault::FlippedLog,

@@ -109,8 +109,8 @@ def stories(
 OTHERS = [
     stories(
         "group",
-        """access backup daemon_lifecycle distant_members lost_files machine_faults multiplexing operator secrets
-           slow_links storage_faults tls""",
+        """access backup budgets daemon_lifecycle distant_members lost_files machine_faults multiplexing operator
+           secrets slow_links storage_faults tls""",
         """host/group host/base host/histogram host/api/http host/api/listener host/portolan/src tests/bench
            tests/blackbox/routed.rs""",
         # The tests of the benchmark's clients start etcd.
@@ -171,7 +171,7 @@ OTHERS = [
         "host/api/http host/api/types host/base/trace host/portolan/src docs/openapi.json",
         within=OWN_NETWORK,
     ),
-    python("clients", "docs/openapi.json docs/http.md", install="tests/clients/setup.sh"),
+    python("clients", "docs/openapi.json docs/http.md docs/upgrade.md", install="tests/clients/setup.sh"),
     python("gateways", "host/cli/gateways host/api/client host/dns/records docs/gateways.md"),
     python(
         "monitoring",

@@ -36,4 +36,4 @@ assert list_namespaces.sync(client=client).data.namespaces == ["shop"]
 
 assert [it.code for it in get_status.sync(client=client).sites] == ["sh"]
 
-assert get_site.sync("bj", client=client).error.code is models.Native404ErrorCode.NOT_FOUND
+assert get_site.sync("bj", client=client).error.code == "not_found"
