@@ -9,7 +9,7 @@
 
 use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
 
-use super::{RoundInputs, RoundPlan, restart};
+use super::{RoundInputs, RoundPlan, deposed, restart};
 use crate::events::EventKind;
 use crate::model::{Cluster, Loss, Node};
 use crate::probed::{ProbeResult, ProbedShard};
@@ -61,6 +61,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         if seen
             .as_ref()
             .is_ok_and(|probe| shard.shard.is_followed_by(probe))
+            && !deposed::is_undecided(inputs, shard)
         {
             plan.cluster
                 .change_node(&node.id, |node| node.shared_up_to = None);

@@ -3,7 +3,7 @@
 //! It hears of its successor from the other nodes, and drops those writes without asking Portolan. They can be counted
 //! while it waits for its full copy. After that, only the copy shows that there may have been some.
 
-use portolan_engine::{NodeError, Probe, SHORTEST_WRITE};
+use portolan_engine::{NodeError, Probe, Role, SHORTEST_WRITE};
 
 use super::{RoundInputs, RoundPlan};
 use crate::events::{UNKNOWN_AMOUNT, writes_lost};
@@ -26,8 +26,17 @@ pub(super) fn expect(
     }
 }
 
+/// Whether the successor was still a replica when it was probed. Until it takes over, it may get more from its master.
+pub(super) fn is_undecided(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
+    let is_replica = matches!(shard.master(), Some((_, Ok(probe))) if probe.role == Role::Slave);
+    inputs.cluster.uses_gossip() && is_replica
+}
+
 /// `data` removes the note in the same round.
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
+    if is_undecided(inputs, shard) {
+        return;
+    }
     for (node, probe) in shard.answering().filter(|_| inputs.cluster.uses_gossip()) {
         let was_restarted = inputs
             .health
@@ -61,6 +70,9 @@ fn own_writes(
     if probe.sequence < shared {
         return Some(UNKNOWN_AMOUNT.to_owned());
     }
-    let bytes = probe.written().saturating_sub(shared);
+    // The successor may have caught up between the decision and its takeover.
+    let parent = shard.master().and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref()?.parent.as_ref());
+    let forked_at = parent.filter(|(id, _)| *id == own.id).map_or(0, |(_, at)| *at);
+    let bytes = probe.written().saturating_sub(shared.max(forked_at));
     (bytes >= SHORTEST_WRITE).then(|| format!("up to {bytes} bytes"))
 }

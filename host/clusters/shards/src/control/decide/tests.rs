@@ -203,6 +203,40 @@ fn a_replica_that_misses_one_probe_is_waited_for() {
 }
 
 #[test]
+fn what_a_successor_has_got_before_it_took_over_is_no_loss_of_the_former_master() {
+    let node = |role, sequence, id: &str, forked_at: Option<u64>| {
+        let lineage = Lineage {
+            id: id.into(),
+            parent: forked_at.map(|at| ("old".to_owned(), at)),
+            keys: 1,
+            expiring: 0,
+            is_logged: false,
+            log_bytes: None,
+            unsaved: 0,
+        };
+        Ok(Probe {
+            is_linked: false,
+            lineage: Some(lineage),
+            ..Probe::new(ClusterState::Gossip, role, sequence)
+        })
+    };
+    for (forked_at, told) in [(9_000, None), (8_000, Some("up to 1000 bytes"))] {
+        let mut cluster = cluster(1, 2);
+        cluster.engine = EngineKind::Redis;
+        let [old, new] = [0, 1].map(|it| cluster.shards[0].nodes[it].id.clone());
+        cluster.promote(0, &new, Some(100)).unwrap();
+        cluster.doubt_history(&old, 100, true);
+        let mut leader = Leader::new(cluster);
+        let former = node(Role::Slave, 9_000, "old", None);
+        let mut events = leader.round(&[former.clone(), node(Role::Slave, 5_000, "old", None)]).events;
+        events.extend(leader.round(&[former, node(Role::Master, 9_000, "new", Some(forked_at))]).events);
+        events.retain(|(kind, _)| *kind == EventKind::WritesLost);
+        assert_eq!(events.len(), usize::from(told.is_some()), "{events:?}");
+        assert!(told.is_none_or(|it| events[0].1.contains(it)), "{events:?}");
+    }
+}
+
+#[test]
 fn what_a_linked_successor_lacks_is_counted_when_it_has_taken_over() {
     let with_history = |seen: ProbeResult, parent| {
         let lineage = Lineage {
