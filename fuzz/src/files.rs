@@ -24,6 +24,7 @@ x TYPE65400 \# 1 0a
 /// Text has plain line ends, and reads the same when it is saved again as Windows does. A secret that is UTF-8 can
 /// still be tried as it is written.
 pub(crate) fn text(input: &[u8]) -> bool {
+    assert!(portolan_text::tree_bytes(input) <= 640 * input.len());
     if let (Ok(secret), Ok(written)) = (SecretText::read_from(input), str::from_utf8(input)) {
         let written = written.trim_end_matches(['\r', '\n']);
         assert!(secret.spellings().contains(&written));

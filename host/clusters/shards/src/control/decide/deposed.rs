@@ -71,8 +71,12 @@ fn own_writes(
         return Some(UNKNOWN_AMOUNT.to_owned());
     }
     // The successor may have caught up between the decision and its takeover.
-    let parent = shard.master().and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref()?.parent.as_ref());
-    let forked_at = parent.filter(|(id, _)| *id == own.id).map_or(0, |(_, at)| *at);
+    let parent = shard
+        .master()
+        .and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref()?.parent.as_ref());
+    let forked_at = parent
+        .filter(|(id, _)| *id == own.id)
+        .map_or(0, |(_, at)| *at);
     let bytes = probe.written().saturating_sub(shared.max(forked_at));
     (bytes >= SHORTEST_WRITE).then(|| format!("up to {bytes} bytes"))
 }

@@ -228,8 +228,14 @@ fn what_a_successor_has_got_before_it_took_over_is_no_loss_of_the_former_master(
         cluster.doubt_history(&old, 100, true);
         let mut leader = Leader::new(cluster);
         let former = node(Role::Slave, 9_000, "old", None);
-        let mut events = leader.round(&[former.clone(), node(Role::Slave, 5_000, "old", None)]).events;
-        events.extend(leader.round(&[former, node(Role::Master, 9_000, "new", Some(forked_at))]).events);
+        let mut events = leader
+            .round(&[former.clone(), node(Role::Slave, 5_000, "old", None)])
+            .events;
+        events.extend(
+            leader
+                .round(&[former, node(Role::Master, 9_000, "new", Some(forked_at))])
+                .events,
+        );
         events.retain(|(kind, _)| *kind == EventKind::WritesLost);
         assert_eq!(events.len(), usize::from(told.is_some()), "{events:?}");
         assert!(told.is_none_or(|it| events[0].1.contains(it)), "{events:?}");
