@@ -1,5 +1,8 @@
 //! Users who ask the leader for much at the same moment. That is no fault, so no election may follow.
 
+use std::fs;
+use std::process::Command;
+
 use futures_util::future::join_all;
 use portolan_tests::{Client, KeyWatch};
 use serde_json::{Value, json};
@@ -9,6 +12,39 @@ const TXN: &str = "/api/v1/kv/txn";
 const STEPS: usize = 128;
 const TRANSACTIONS: usize = 125;
 const WATCHERS: usize = 250;
+
+/// `make test` runs tests at a low priority, at which other tests can keep a leader from its processor. That would be a
+/// fault. So these processes have the usual priority until this is dropped, if the user may give it to them.
+pub(crate) struct UsualPriority(Vec<u32>);
+
+impl UsualPriority {
+    pub(crate) fn of(processes: impl Iterator<Item = u32>) -> Self {
+        let this = Self(processes.collect());
+        this.set("0");
+        this
+    }
+
+    /// Each thread has a priority of its own.
+    fn set(&self, priority: &str) {
+        let tasks = self
+            .0
+            .iter()
+            .flat_map(|it| fs::read_dir(format!("/proc/{it}/task")));
+        let threads = tasks.flatten().flatten().map(|it| it.file_name());
+        let _ = Command::new("renice")
+            .args([priority, "-p"])
+            .args(threads)
+            .output();
+    }
+}
+
+impl Drop for UsualPriority {
+    fn drop(&mut self) {
+        if let Ok(own) = Command::new("nice").output() {
+            self.set(String::from_utf8_lossy(&own.stdout).trim());
+        }
+    }
+}
 
 fn key(number: usize) -> String {
     format!("crowd/{number}/")

@@ -274,6 +274,8 @@ impl<'a> Group<'a> {
     }
 
     async fn crowd(&self) {
+        let members = self.places.iter().map(|it| it.member.running().id());
+        let _ahead = crowd::UsualPriority::of(members);
         let leader = self.leader().await;
         let (client, member) = (self.client(leader), &self.places[leader].member);
         let term =

@@ -61,7 +61,7 @@ async fn whatever_happens_what_was_acknowledged_stays_and_nobody_sees_the_past()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_crowd_causes_no_election() {
+async fn whatever_a_crowd_asks_there_is_no_election() {
     let mut group = Group::start(Program::Portolan, 1).await;
     group.begin(Fault::Crowd, 0).await;
 }
