@@ -13,6 +13,16 @@ HERE = Path(__file__).parent
 DESCRIPTIONS = sorted(ROOT.glob("tests/fixtures/*/openapi.json"))
 
 
+def respelled(node):
+    """The same schema in words that the generator understands: 0.1.0 has `true` for `{}`, and choices of constants."""
+    choices = node.get("oneOf", [])
+    if choices and all(it.get("type") == "string" and ("const" in it or "enum" in it) for it in choices):
+        return {"type": "string", "enum": [word for it in choices for word in it.get("enum", [it.get("const")])]}
+    if isinstance(node.get("properties"), dict):
+        node["properties"] = {name: {} if it is True else it for name, it in node["properties"].items()}
+    return node | {key: {} for key in ["items", "schema"] if node.get(key) is True}
+
+
 def opened(description):
     """The description with the change that docs/upgrade.md asks of clients that validate."""
     notes = (ROOT / "docs/upgrade.md").read_text().split("\n## Generated clients\n")[1].split("\n## ")[0]
@@ -26,7 +36,8 @@ def opened(description):
 def test_a_client_of_a_release_reads_todays_answers(file, tmp_path):
     tools = subprocess.run([HERE / "setup.sh"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
     variables = environment(PATH=f"{tools}:{os.environ['PATH']}", PYTHONPATH="portolan-client", no_proxy="127.0.0.1")
-    (tmp_path / "openapi.json").write_text(json.dumps(opened(json.loads(file.read_text()))))
+    description = opened(json.loads(file.read_text(), object_hook=respelled))
+    (tmp_path / "openapi.json").write_text(json.dumps(description))
     (tmp_path / "python.yml").write_text("content_type_overrides: {image/svg+xml: text/plain}\npost_hooks: []\n")
 
     def run(*command):

@@ -10,18 +10,20 @@ use super::unions;
 type Keywords = Map<String, Value>;
 
 /// The enums of answers that can never gain a value.
-const CLOSED: [&str; 3] = ["AddressType", "All", "Family"];
+const CLOSED: [&str; 1] = ["Family"];
 
 /// Rewrites all schemas of a description.
 pub(super) fn simplify(document: &mut Value) {
     if let Value::Object(schemas) = &mut document["components"]["schemas"] {
         unions::name_variants(schemas);
         schemas.values_mut().for_each(rewrite);
-        let of_answers = schemas
-            .iter_mut()
-            .filter(|(name, _)| !name.ends_with(INPUT));
-        for (_, schema) in of_answers.filter(|(name, _)| !CLOSED.contains(&name.as_str())) {
-            open(schema);
+        // A setting has a new value only if somebody has chosen it, and a client must be able to send it back.
+        let settings = schemas.keys().filter_map(|name| name.strip_suffix(INPUT));
+        let closed = Vec::from_iter(settings.chain(CLOSED).map(str::to_owned));
+        for (name, schema) in schemas.iter_mut() {
+            if !name.ends_with(INPUT) && !closed.contains(name) {
+                open(schema);
+            }
         }
     }
     rewrite_below(&mut document["paths"]);
