@@ -3,6 +3,7 @@
 mod admission;
 mod failures;
 mod operations;
+mod own_writes;
 mod partition;
 mod rehearsal;
 mod takeover;

@@ -32,6 +32,9 @@ const MOST_BYTES: u64 = 400 << 10;
 /// Rows of the space `system` that are about the member itself, and change whenever it starts.
 const OWN_ROWS: [&str; 2] = ["runs/", "tls/members/"];
 
+/// The one row that a later release changes by itself.
+const LEVEL_ROW: &str = "system/features";
+
 /// What the API answers from documents.
 const ANSWERS: [&str; 28] = [
     "/read-all",
@@ -116,13 +119,14 @@ fn unpack(release: &Path, data: &Path) {
     assert!(tar.status().expect("run tar").success());
 }
 
-/// The rows of the store, as a member has them that starts in this data directory.
+/// The rows of the store, as a member has them that has started in this data directory and raised the feature level.
 async fn rows(release: &Path) -> Rows {
     let home = TempDir::new().unwrap();
     unpack(release, home.path());
     let (port, start) = (Port::reserve(), StartMode::Bootstrap);
     let started = InProcess::start(&port, None, home.path(), start, Versions::default()).await;
     let started = started.unwrap_or_else(|error| panic!("{}: {error}", release.display()));
+    have_level([&started], Versions::default().features).await;
     let contents = eventually("the member has its data", async || {
         started.member.contents().await
     })
@@ -242,8 +246,14 @@ async fn the_data_of_every_release_is_read() {
         let contents = fs::read(release.join(CONTENTS)).unwrap();
         let contents: Contents = serde_json::from_slice(&contents).unwrap();
         let rows = rows(&release).await;
-        for (key, row) in &contents.rows {
+        for (key, row) in contents.rows.iter().filter(|it| it.0 != LEVEL_ROW) {
             assert_eq!(rows.get(key), Some(row), "{}: {key}", release.display());
+        }
+        if let Some((_, created, _)) = contents.rows.get(LEVEL_ROW) {
+            assert_eq!(
+                rows[LEVEL_ROW].1, *created,
+                "the level was raised, not lost"
+            );
         }
         let paths: Vec<&str> = contents.answers.keys().map(String::as_str).collect();
         let answers = answers(&release, &paths, &contents.token).await;
@@ -312,10 +322,10 @@ fn next_release() -> Versions {
 }
 
 /// Waits until all of these members know this as the group's feature level.
-async fn have_level(members: [&InProcess; 3], level: u32) {
+async fn have_level<const N: usize>(members: [&InProcess; N], level: u32) {
     eventually(&format!("the group has level {level}"), async || {
         let levels = members.map(|it| it.member.feature_level().level);
-        let is_there = levels == [level; 3];
+        let is_there = levels == [level; N];
         is_there.then_some(()).ok_or(format!("{levels:?}"))
     })
     .await;

@@ -228,6 +228,12 @@ impl Lineage {
             .any(|id| id.is_some() && ids(other).contains(id))
     }
 
+    /// Up to which sequence number this history has all of `earlier`; 0 if it does not continue that.
+    pub fn continues_up_to(&self, earlier: &Self) -> u64 {
+        let parent = self.parent.as_ref().filter(|(id, _)| *id == earlier.id);
+        parent.map_or(0, |(_, at)| *at)
+    }
+
     /// The number of its keys without a time to live.
     pub fn lasting_keys(&self) -> u64 {
         self.keys.saturating_sub(self.expiring)

@@ -295,7 +295,7 @@ impl Engine for Standalone {
             if !before.is_fenced && history.synced_at > 0 {
                 let _ = self.fence(node).await;
             }
-            if let Some(strayed) = self.own_writes(node, history).await? {
+            if let Some(strayed) = self.own_writes(node, history, topology).await? {
                 return Ok(Pushed::Strayed(strayed));
             }
         }

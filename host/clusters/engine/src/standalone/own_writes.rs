@@ -2,8 +2,8 @@
 
 use super::Standalone;
 use crate::engine::Engine;
-use crate::node::{ClusterState, NodeAccess, NodeError, SHORTEST_WRITE};
-use crate::topology::{ReplicaHistory, Role, StrayWrites};
+use crate::node::{ClusterState, NodeAccess, NodeError, Probe, SHORTEST_WRITE};
+use crate::topology::{ReplicaHistory, Role, StrayWrites, Topology};
 
 impl Standalone {
     /// How many writes a master has taken that its shard does not have, at most.
@@ -11,6 +11,7 @@ impl Standalone {
         &self,
         node: &NodeAccess,
         history: &ReplicaHistory,
+        topology: &Topology,
     ) -> Result<Option<StrayWrites>, NodeError> {
         let probe = self.read_state(node).await?;
         let is_new =
@@ -34,7 +35,11 @@ impl Standalone {
         };
         let calls = since_start.writes;
         let writes = match shared.filter(|shared| *shared <= probe.sequence) {
-            Some(shared) => calls.min(probe.written().saturating_sub(shared) / SHORTEST_WRITE),
+            Some(shared) => {
+                let successor = topology.master_of(&history.id).map(|it| node.to(&it.addr));
+                let shared = shared.max(self.passed_on(&probe, successor).await.unwrap_or(0));
+                calls.min(probe.written().saturating_sub(shared) / SHORTEST_WRITE)
+            }
             None => calls,
         };
         Ok((writes > 0).then_some(StrayWrites {
@@ -43,5 +48,12 @@ impl Standalone {
             sequence: probe.sequence + calls,
             has_topology: false,
         }))
+    }
+
+    /// How much of a former master's history its successor has. That may have caught up between the decision and its
+    /// takeover.
+    async fn passed_on(&self, former: &Probe, successor: Option<NodeAccess>) -> Option<u64> {
+        let successor = self.read_state(&successor?).await.ok()?.lineage?;
+        Some(successor.continues_up_to(former.lineage.as_ref()?))
     }
 }

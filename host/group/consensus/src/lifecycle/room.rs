@@ -76,6 +76,26 @@ fn is_exhausted(space: u64, live: u64) -> bool {
     space < RESERVE + 4 * live
 }
 
+fn is_users_put(op: &Op) -> bool {
+    matches!(
+        op,
+        Op::Put {
+            space: Space::User,
+            ..
+        }
+    )
+}
+
+/// Whether a transaction has to leave the last room to others. Deletes do not count, however many there are: they are
+/// the way out.
+fn is_bulk(txn: &Txn) -> bool {
+    let put = |op: &Op| match op {
+        Op::Put { key, value, .. } => (key.len() + value.len()) as u64,
+        Op::Delete { .. } => 0,
+    };
+    txn.ops.iter().any(is_users_put) || txn.ops.iter().map(put).sum::<u64>() > SMALL
+}
+
 /// This member's room, and the space of other members whose disks are small.
 pub(crate) struct Rooms {
     own: Mutex<DiskRoom>,
@@ -137,25 +157,13 @@ impl Member {
     /// Refuses a transaction for which a disk has no room. Deletes and renewals of leases always pass.
     pub(crate) async fn check_room(&self, txn: &Txn) -> Result<(), Error> {
         let (Tightest { id, space }, core) = (self.tightest_disk(), self.core());
-        let live = core.store.live_bytes();
-        let refusal = Error::DiskFull { id };
-        let is_users = |op: &Op| {
-            matches!(
-                op,
-                Op::Put {
-                    space: Space::User,
-                    ..
-                }
-            )
-        };
-        let is_bulk = || txn.bytes() > SMALL || txn.ops.iter().any(is_users);
+        let (live, refusal) = (core.store.live_bytes(), Error::DiskFull { id });
         let waiting = || self.0.write_gate.waiting_bytes();
         if live + waiting() >= capacity(space) {
-            let is_exhausted = is_exhausted(space, live + waiting());
             let is_refused = match core.store.grown_by(txn) {
                 Some(Owner::Users) => true,
-                Some(Owner::Daemon) => is_exhausted && is_bulk(),
-                None => self::is_exhausted(space, live) && txn.ops.iter().any(is_users),
+                Some(Owner::Daemon) => is_exhausted(space, live + waiting()) && is_bulk(txn),
+                None => is_exhausted(space, live) && txn.ops.iter().any(is_users_put),
             };
             if is_refused {
                 return Err(refusal);
@@ -163,9 +171,10 @@ impl Member {
         }
         // Writes can be faster than the checkpoint that lets the log be purged.
         let mut deadline = None;
-        while core.log.disk_bytes() + waiting() > (space / 4).max(RESERVE / 2) && is_bulk() {
+        let is_paced = is_bulk(txn) || txn.bytes() > SMALL;
+        while is_paced && core.log.disk_bytes() + waiting() > (space / 4).max(RESERVE / 2) {
             if *deadline.get_or_insert(Instant::now() + PURGED_WITHIN) < Instant::now() {
-                return Err(refusal);
+                return if is_bulk(txn) { Err(refusal) } else { Ok(()) };
             }
             sleep(Duration::from_millis(10)).await;
         }
@@ -188,13 +197,12 @@ pub(crate) async fn update(member: &Member, room: DiskRoom) {
 
 /// Hears what [`update`] tells from now on.
 pub(crate) fn answer(member: &Member) {
-    let weak = member.downgrade();
-    member.on_ask(TOPIC, move |told| {
-        if let (Some(member), Ok((id, space))) = (weak.upgrade(), postcard::from_bytes(&told)) {
+    member.answer_with(TOPIC, |member, told| {
+        if let Ok((id, space)) = postcard::from_bytes(told) {
             let mut others = member.0.lifecycle.rooms.others.lock();
             others.insert(id, (space, Instant::now()));
         }
-        async { Vec::new() }
+        Vec::new()
     });
 }
 
@@ -205,7 +213,8 @@ pub(crate) fn make_room(dir: &DataDir) -> Result<(), StartError> {
         use io::ErrorKind::{QuotaExceeded, StorageFull};
         matches!(error.kind(), StorageFull | QuotaExceeded)
     };
-    if probe().as_ref().is_err_and(is_full)
+    let mut probed = probe();
+    if probed.as_ref().is_err_and(is_full)
         && let Some(covered) = Checkpoint::peek(&dir.state())
     {
         let freed = log::reclaim(&dir.log(), covered);
@@ -216,13 +225,37 @@ pub(crate) fn make_room(dir: &DataDir) -> Result<(), StartError> {
                 "the disk is full; the oldest part of the log was removed"
             );
         }
+        probed = probe();
     }
-    probe().map_err(StartError::io("write files in", dir.path()))
+    probed.map_err(StartError::io("write files in", dir.path()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn deletes_are_never_too_many() {
+        let txn = |ops| Txn {
+            ops,
+            ..Txn::default()
+        };
+        let put = |space, bytes| Op::Put {
+            space,
+            key: "k".into(),
+            value: vec![0; bytes].into(),
+        };
+        let deletes = (0..1_000).map(|it| Op::Delete {
+            space: Space::User,
+            key: format!("{it:0200}").into(),
+        });
+        let mut ops = Vec::from_iter(deletes);
+        assert!(txn(ops.clone()).bytes() > SMALL);
+        ops.push(put(Space::System, 100));
+        assert!(!is_bulk(&txn(ops)));
+        assert!(is_bulk(&txn(vec![put(Space::User, 1)])));
+        assert!(is_bulk(&txn(vec![put(Space::System, 100 << 10)])));
+    }
 
     #[test]
     fn every_voter_limits_the_data_unless_a_minority_has_lost_its_room_to_others() {

@@ -71,12 +71,10 @@ fn own_writes(
         return Some(UNKNOWN_AMOUNT.to_owned());
     }
     // The successor may have caught up between the decision and its takeover.
-    let parent = shard
+    let forked_at = shard
         .master()
-        .and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref()?.parent.as_ref());
-    let forked_at = parent
-        .filter(|(id, _)| *id == own.id)
-        .map_or(0, |(_, at)| *at);
+        .and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref())
+        .map_or(0, |it| it.continues_up_to(own));
     let bytes = probe.written().saturating_sub(shared.max(forked_at));
     (bytes >= SHORTEST_WRITE).then(|| format!("up to {bytes} bytes"))
 }
