@@ -35,7 +35,11 @@ async fn counted(late: u64) -> u64 {
                 Role::Slave
             },
             master: (it != master).then(|| ids[master].clone()),
-            slots: if it == master { SlotSet::all() } else { SlotSet::default() },
+            slots: if it == master {
+                SlotSet::all()
+            } else {
+                SlotSet::default()
+            },
         })),
         appointed: vec![ids[master].clone()],
         ..Topology::default()
