@@ -189,13 +189,23 @@ impl Redis {
         switched
     }
 
-    /// Waits until a replica has all writes of its paused master, or has become the master.
+    /// Waits until a replica has all writes of its paused master, or has become the master. Meanwhile the nodes may
+    /// elect another one, which is not paused, and so must not be replaced.
     async fn catches_up(&self, node: &NodeAccess, old: &NodeAccess) -> Result<(), NodeError> {
         let deadline = Instant::now() + HAND_OVER;
         loop {
-            let (theirs, ours) = (self.probe(old).await?, self.probe(node).await?);
+            let theirs = self.probe(old).await?;
+            let (ours, view) = tokio::try_join!(self.probe(node), self.view(node))?;
+            let Some(master) = view.me().master.as_ref() else {
+                return Ok(());
+            };
+            if theirs.id.as_ref().is_some_and(|paused| paused != master) {
+                let addr = view.get(master).and_then(|it| it.addr.as_ref());
+                return Err(replaced_by(addr.unwrap_or(&old.addr)));
+            }
             let has_all = shares_history(&ours, &theirs) && ours.sequence >= theirs.sequence;
-            if has_all || ours.role == Role::Master {
+            // An old master that has stepped down is followed by nobody a moment later.
+            if has_all && theirs.role == Role::Master || ours.role == Role::Master {
                 return Ok(());
             }
             if Instant::now() > deadline {
