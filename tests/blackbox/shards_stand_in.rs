@@ -54,6 +54,43 @@ async fn a_master_that_is_loading_stays_until_a_replica_has_all_of_its_writes() 
 }
 
 #[on_virtual_time]
+async fn a_successor_that_is_slow_to_take_over_stays_and_one_that_hangs_is_replaced() {
+    for wakes in [true, false] {
+        let stage = pausing(1, 3).await;
+        let replicas = &stage.nodes[1..];
+        assert_eq!(set(&stage.nodes[0], "key", "1").await, Resp::ok());
+        stage.probed().await;
+        stage.nodes[0].kill();
+        replicas.iter().for_each(KvrocksNode::hang_at_next_setnodes);
+        let successor = eventually("a replica is told to take over", async || {
+            let master = stage.master(0).await?;
+            let told = replicas
+                .iter()
+                .find(|it| it.is_hung() && it.addr() == master);
+            told.ok_or(master)
+        })
+        .await;
+        let other = replicas.iter().find(|it| it.addr() != successor.addr());
+        let other = other.unwrap();
+        other.set_hung(false);
+        // Longer than it takes to replace a dead master.
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        assert_eq!(stage.master(0).await.unwrap(), successor.addr());
+
+        successor.set_hung(!wakes);
+        let master = if wakes { successor } else { other };
+        eventually("the shard takes writes", async || {
+            match set(master, "key", "2").await {
+                Resp::Simple(_) => Ok(()),
+                other => Err(other.text()),
+            }
+        })
+        .await;
+        assert_eq!(stage.master(0).await.unwrap(), master.addr());
+    }
+}
+
+#[on_virtual_time]
 async fn a_master_that_pauses_writes_hands_over_only_to_a_replica_that_catches_up() {
     let stage = pausing(1, 2).await;
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);

@@ -114,7 +114,20 @@ impl KvrocksNode {
 
     /// Stops it as by SIGSTOP, or lets it go on: it takes connections and answers nothing.
     pub fn set_hung(&self, hung: bool) {
-        self.with(|process| process.faults.hung = hung);
+        self.with(|process| {
+            process.faults.hung = hung;
+            process.faults.hang_at_setnodes = false;
+        });
+    }
+
+    /// It hangs from the next CLUSTERX SETNODES on, as a real node does while it ends its replication.
+    pub fn hang_at_next_setnodes(&self) {
+        self.with(|process| process.faults.hang_at_setnodes = true);
+    }
+
+    /// Does it hang?
+    pub fn is_hung(&self) -> bool {
+        self.with(|process| process.faults.hung)
     }
 
     /// Lets it answer `LOADING …` to all but AUTH, HELLO, INFO and ROLE.
@@ -251,6 +264,10 @@ impl World {
             return true;
         };
         if process.running && process.generation == generation {
+            let name = command.get(1);
+            if name.is_some_and(|it| it.eq_ignore_ascii_case(b"SETNODES")) {
+                process.faults.hung |= std::mem::take(&mut process.faults.hang_at_setnodes);
+            }
             if process.faults.hung {
                 return false;
             }

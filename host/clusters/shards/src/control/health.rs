@@ -98,6 +98,8 @@ struct NodeHealth {
     appointed: Streak,
     /// When such a choice was last taken back.
     failed_at: Option<Instant>,
+    /// Whether it was a replica at its last answer.
+    was_replica: bool,
     /// Its process when it was last the master.
     process_as_master: Option<String>,
     /// As a replica: the last answer before its restart, until it has another position.
@@ -106,6 +108,8 @@ struct NodeHealth {
     apart: Streak,
     /// Its last answer. A master that was restarted keeps the one before, until its data is checked.
     reading: Option<DataReading>,
+    /// When the round began that took it.
+    read_at: Option<Instant>,
     /// As a master: whether its process may have ended since that answer.
     is_suspect: bool,
     /// The sequence number in the answer before that.
@@ -208,6 +212,9 @@ impl ProbeHistory {
         spacing: Duration,
     ) {
         let health = self.nodes.entry(node.id.clone()).or_default();
+        if let Ok(probe) = seen {
+            health.was_replica = probe.role == Role::Slave;
+        }
         match seen {
             Err(error) if error.is_absence() || node.role == Role::Master && error.is_stuck() => {
                 health.misses.note(true, self.now, spacing);
@@ -249,7 +256,7 @@ impl ProbeHistory {
         if node.role == Role::Master {
             health.process_as_master.clone_from(&probe.process);
         }
-        health.is_suspect = false;
+        (health.is_suspect, health.read_at) = (false, Some(self.now));
         health.before = health.reading.replace(probe.into()).map(|it| it.sequence);
         if health.before != Some(probe.sequence) {
             health.written_at = Some(self.now);
@@ -341,6 +348,11 @@ impl ProbeHistory {
         self.of(id, |node| node.misses.lasts(self.now))
     }
 
+    /// Whether a node was a replica at its last answer.
+    pub(super) fn was_replica(&self, id: &NodeId) -> bool {
+        self.of(id, |node| node.was_replica)
+    }
+
     /// The number of probes in a row in which the chosen master of a replica set has not been confirmed.
     pub(super) fn waits_for_role(&self, id: &NodeId) -> u32 {
         self.of(id, |node| node.appointed.count)
@@ -358,10 +370,11 @@ impl ProbeHistory {
         })
     }
 
-    /// The same, since that master has last answered.
+    /// The same, since that master has last answered with its data. One that has failed in an earlier outage may have
+    /// writes that no other has.
     pub(super) fn has_failed_to_replace(&self, id: &NodeId, master: &NodeId) -> bool {
-        let silent_since = self.of(master, |node| node.misses.times.map(|(first, _)| first));
-        self.has_failed_takeover(id) && self.of(id, |node| node.failed_at) >= silent_since
+        let read_at = self.of(master, |node| node.read_at);
+        self.has_failed_takeover(id) && self.of(id, |node| node.failed_at) >= read_at
     }
 
     /// The process that a node had when this leader last saw it as the master.

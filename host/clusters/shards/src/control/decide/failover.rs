@@ -104,7 +104,6 @@ fn replace_absent(
     let among = |is_fit: &dyn Fn(&Node) -> bool| {
         candidate_among(shard, &evidence.views, known.map(|it| it.written), is_fit)
     };
-    // One that has failed in an earlier outage may have writes that no other has.
     let has_failed = |it: &Node| health.has_failed_to_replace(&it.id, &master.id);
     let (replica, probe) = among(&|it| !evidence.blockers.contains_key(&it.id) && !has_failed(it))
         .or_else(|_| among(&|it| !evidence.blockers.contains_key(&it.id)))

@@ -39,13 +39,17 @@ pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>)
     let silence = health.silence(&master.id);
     let mut moving = inputs.observation.moving.iter();
     let is_moving = moving.any(|job| job.concerns(cluster, shard.index));
-    if cluster.uses_gossip()
-        && is_moving
-        && silence < MOVING
-        && !evidence.has_ended
-        && !evidence.is_silent
-    {
+    let may_be_busy = !evidence.has_ended && !evidence.is_silent;
+    if cluster.uses_gossip() && is_moving && silence < MOVING && may_be_busy {
         return Some("slots are moving from or to it, and it may be busy with a large key".into());
+    }
+    // Kvrocks answers nobody while it ends its replication, and takes writes right after. No replica can vouch for it yet.
+    let is_taking_over =
+        cluster.mode.is_sharded() && !cluster.uses_gossip() && health.was_replica(&master.id);
+    if is_taking_over && silence.as_secs() < SILENT_S && may_be_busy {
+        return Some(format!(
+            "it may be busy with taking over, for which it gets {SILENT_S} s"
+        ));
     }
     let (replica, _) = shard
         .copies()

@@ -227,8 +227,10 @@ fn replace(
     let Some(best) = ahead.iter().rev().max_by_key(|it| {
         (
             is_fit(it),
-            !inputs.is_unfit(shard, it.node),
+            !inputs.evidence(shard).blockers.contains_key(&it.node.id),
+            !inputs.health.has_failed_to_replace(&it.node.id, &master.id),
             it.probe.sequence,
+            !inputs.is_unfit(shard, it.node),
             Reverse(shard.preference(it.node, it.probe)),
         )
     }) else {

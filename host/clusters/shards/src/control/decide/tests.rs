@@ -290,6 +290,20 @@ fn a_master_that_is_back_with_less_is_replaced_at_once() {
 }
 
 #[test]
+fn a_takeover_that_has_failed_in_an_earlier_outage_costs_no_write() {
+    for (sequence, successor) in [(102, 3), (100, 2)] {
+        let mut leader = Leader::new(cluster(1, 3));
+        let well = [master("first", 100), replica(true, 100), replica(true, 100)];
+        leader.rounds(2, &well);
+        let failed = leader.cluster.shards[0].nodes[2].id.clone();
+        leader.health.record_failed_takeover(&failed);
+        leader.round(&well);
+        leader.round(&[master("second", 60), held(100), held(sequence)]);
+        assert_eq!(leader.master(), successor);
+    }
+}
+
+#[test]
 fn new_writes_do_not_hide_that_a_master_has_lost_old_ones() {
     let mut leader = Leader::of(1);
     leader.comparison = Some(LogComparison::Diverged {
