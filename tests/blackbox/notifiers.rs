@@ -394,3 +394,10 @@ async fn plugin_authors_start_a_notifier_in_rust() {
 async fn plugin_authors_start_a_notifier_in_python() {
     a_new_notifier_conforms("python").await;
 }
+
+#[tokio::test]
+#[ignore = "it installs their tools: `make examples`"]
+async fn plugin_authors_start_a_notifier_in_go_and_in_javascript() {
+    a_new_notifier_conforms("go").await;
+    a_new_notifier_conforms("js").await;
+}

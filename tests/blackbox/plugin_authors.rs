@@ -196,7 +196,7 @@ async fn new_policies_make_valid_plans() {
 #[tokio::test]
 #[ignore = "compiling them takes minutes: `make examples`"]
 async fn new_steering_policies_pass_the_suite() {
-    for language in ["rust", "python"] {
+    for language in ["rust", "python", "go", "js"] {
         let home = TempDir::new().unwrap();
         let flags = format!("--world steering-policy --lang {language}");
         let (_, said) = started(home.path(), &flags).await;

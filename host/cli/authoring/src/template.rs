@@ -15,11 +15,18 @@ const PYTHON: Files = files!("examples/plugins/python": "build.mk");
 const GO: Files = files!("examples/plugins/go": "README.md", "build.mk", "go.mod", "portolan/go.mod",
     "portolan/internal/abi/abi.go", "portolan/internal/abi/heap_native.go", "portolan/internal/abi/heap_wasm.go",
     "portolan/log/log.go", "portolan/log/imports_native.go", "portolan/log/imports_wasm.go");
+/// What a plugin that sends requests needs besides [`GO`].
+const GO_HOST: Files = files!("examples/plugins/go": "portolan/host/host.go", "portolan/host/http.go",
+    "portolan/host/credentials.go", "portolan/host/imports_native.go", "portolan/host/imports_wasm.go");
 const JS: Files =
     files!("examples/plugins/js": "runtime/console.js", "runtime/exports.js", "runtime/log.js");
-/// What a provider needs besides [`JS`] in that engine.
-const QUICKJS: Files = files!("examples/plugins/js": "build.mk", "package.json", "runtime/main.js",
-    "runtime/encoding.js", "runtime/random.js", "runtime/random.wit");
+const ENCODING: Files = files!("examples/plugins/js": "runtime/encoding.js");
+/// What a plugin that sends requests needs besides these in QuickJS.
+const QUICKJS: Files = files!("examples/plugins/js": "build.mk", "package.json", "runtime/random.js",
+    "runtime/random.wit");
+/// What a policy needs instead.
+const PURE_JS: Files = files!("examples/plugins/policy/js": "build.mk", "package.json", "runtime/main.js",
+    "runtime/pure.js");
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum Language {
@@ -41,16 +48,19 @@ pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static
         }
         (World::RecordsProvider, Language::Go) => &[
             files!("examples/plugins/go": "provider.go", "portolan/records/records.go", "portolan/records/refused.go",
-                "portolan/records/exports_wasm.go", "portolan/host/host.go", "portolan/host/http.go",
-                "portolan/host/credentials.go", "portolan/host/imports_native.go", "portolan/host/imports_wasm.go"),
+                "portolan/records/exports_wasm.go"),
+            GO_HOST,
             GO,
         ],
         (World::RecordsProvider, Language::Python) => {
             &[files!("examples/plugins/python": "provider.py"), PYTHON]
         }
-        (World::RecordsProvider, Language::Js) => {
-            &[files!("examples/plugins/js": "provider.js"), QUICKJS, JS]
-        }
+        (World::RecordsProvider, Language::Js) => &[
+            files!("examples/plugins/js": "provider.js", "runtime/main.js"),
+            QUICKJS,
+            ENCODING,
+            JS,
+        ],
         (World::RecordsProvider, Language::JsFetch) => &[
             files!("examples/plugins/js-fetch": "provider.js", "build.mk", "package.json", "runtime/main.js",
                 "runtime/body.js"),
@@ -68,7 +78,9 @@ pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static
         ],
         (World::DnsProvider, Language::Js) => &[
             files!("examples/plugins/sets/js": "provider.js"),
+            files!("examples/plugins/js": "runtime/main.js"),
             QUICKJS,
+            ENCODING,
             JS,
         ],
         (World::MigrationPolicy, Language::Rust) => {
@@ -83,9 +95,9 @@ pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static
             &[files!("examples/plugins/policy/python": "policy.py", "build.mk")]
         }
         (World::MigrationPolicy, Language::Js) => &[
-            files!("examples/plugins/policy/js": "policy.js", "build.mk", "package.json", "runtime/main.js",
-                "runtime/pure.js"),
-            files!("examples/plugins/js": "runtime/encoding.js"),
+            files!("examples/plugins/policy/js": "policy.js"),
+            PURE_JS,
+            ENCODING,
             JS,
         ],
         (World::Notifier, Language::Rust) => {
@@ -100,6 +112,29 @@ pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static
         (World::SteeringPolicy, Language::Python) => {
             &[files!("examples/plugins/steering/python": "policy.py", "build.mk")]
         }
+        (World::Notifier, Language::Go) => &[
+            files!("examples/plugins/notifier/go": "notifier.go"),
+            files!("examples/plugins/go": "portolan/notify/notify.go", "portolan/notify/exports_wasm.go"),
+            GO_HOST,
+            GO,
+        ],
+        (World::Notifier, Language::Js) => &[
+            files!("examples/plugins/notifier/js": "notifier.js", "runtime/main.js"),
+            QUICKJS,
+            ENCODING,
+            JS,
+        ],
+        (World::SteeringPolicy, Language::Go) => &[
+            files!("examples/plugins/steering/go": "policy.go"),
+            files!("examples/plugins/go": "portolan/steering/steering.go", "portolan/steering/exports_wasm.go"),
+            GO,
+        ],
+        (World::SteeringPolicy, Language::Js) => &[
+            files!("examples/plugins/steering/js": "policy.js"),
+            PURE_JS,
+            ENCODING,
+            JS,
+        ],
         _ => return None,
     };
     let of_kind = match world {
