@@ -54,6 +54,8 @@ def sites(api):
 
 def dns(api):
     api.all("patch_provider check_provider patch_site patch_service drain_site resume_site test_webhook")
+    api.all("test_provider stop_test_of_provider")
+    eventually("the end of the test", lambda: api.send("get_test_of_provider")["passed"] is not None)
     api.all("put_record_set patch_record_set pause_record_set resume_record_set get_record_set list_record_sets")
     api.all("delete_record_set edit_desired_records")
     api.send("fail_back_service")

@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use portolan_tests::{Daemon, built_plugins, compile_plugins, eventually};
+use portolan_tests::{Cluster, Daemon, built_plugins, compile_plugins, eventually};
 use serde_json::json;
 use tempfile::TempDir;
 
+use crate::dns::bind;
+use crate::plugin_group::{prints, restart};
 use crate::plugins::{in_state, plugins};
 
 /// The plugin `powerdns`, with a long function that nobody calls and that has to be compiled all the same. No number
@@ -106,7 +108,7 @@ async fn a_daemon_serves_while_its_plugins_are_being_compiled() {
     fs::write(directory.join("heavy.wasm"), heavy()).unwrap();
     let mut member = member(home.path(), &directory);
     member.start();
-    let compiler = suspended_compiler(&member).await;
+    let spare = suspended_compiler(&member).await;
 
     member.ready().await;
     let client = member.client();
@@ -115,7 +117,15 @@ async fn a_daemon_serves_while_its_plugins_are_being_compiled() {
     assert_eq!(heavy["name"], "powerdns");
     assert!(heavy["compiling_ms"].is_u64(), "{heavy}");
     let binding = json!({"plugin": "powerdns"});
-    let refused = client.put("/api/v1/dns/providers/home", &binding).await;
+    // Now somebody waits for it, so a compiler with the usual priority takes over.
+    let needed = async {
+        eventually("the first compiler ends", async || {
+            kill(spare, None).err().ok_or("it has not")
+        })
+        .await;
+        suspended_compiler(&member).await
+    };
+    let (refused, compiler) = tokio::join!(client.put("/api/v1/dns/providers/home", &binding), needed);
     assert_eq!(refused.status, 503, "{}", refused.complaint());
     let reason = "the plugin powerdns is being compiled";
     assert!(refused.body.contains(reason), "{}", refused.body);
@@ -202,4 +212,69 @@ async fn plugins_that_were_compiled_ahead_are_there_at_once() {
     let found = plugins(&member.client()).await.unwrap();
     assert_eq!(found.len(), 1);
     assert_eq!(found[0]["state"], "ready", "{found:?}");
+}
+
+fn niceness(process: impl std::fmt::Display) -> Option<String> {
+    let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+    let mut fields = stat.rsplit(')').next()?.split_whitespace();
+    fields.nth(16).map(str::to_owned)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plugin_in_use_is_compiled_at_the_usual_priority_and_a_leader_without_it_hands_over() {
+    let home = TempDir::new().unwrap();
+    let directory = plugin_directory(home.path());
+    fs::write(directory.join("heavy.wasm"), heavy()).unwrap();
+    assert!(
+        compile_plugins(&directory, &cache(home.path()))
+            .status
+            .success()
+    );
+    let mut group = Cluster::start().await;
+    let with_cache = |member: Daemon, cache: PathBuf| {
+        member.variable("PORTOLAN_SANDBOX_CACHE_DIR", cache.to_str().unwrap())
+    };
+    for index in 0..3 {
+        let compiled = |it: Daemon| with_cache(it.plugins(&directory), cache(home.path()));
+        restart(&mut group, index, compiled).await;
+        in_state(&group.client(index), "heavy.wasm", "ready").await;
+    }
+    let url = "http://127.0.0.1:1";
+    let account = json!({
+        "plugin": "powerdns", "hosts": [url], "settings": {"url": url}, "credentials": {"api-key": "a-key-of-a-test"},
+    });
+    bind(&group.client(0), "home", &account).await;
+    group.all_caught_up().await;
+
+    let slow = group.follower().await;
+    restart(&mut group, slow, |it| with_cache(it, home.path().join("empty"))).await;
+    let member = &group.members[slow];
+    let urgent = eventually("it is compiled at the daemon's priority", async || {
+        let compiler = compiler(member).ok_or("there is no such process")?;
+        let is_usual = niceness(compiler) == niceness(member.running().id());
+        // One that has just begun has not lowered its priority yet.
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        let is_still = niceness(compiler) == niceness(member.running().id());
+        (is_usual && is_still)
+            .then_some(compiler)
+            .ok_or("it has a lower one")
+    });
+    let compiler = urgent.await;
+    kill(compiler, Signal::SIGSTOP).unwrap();
+
+    let path = format!("/api/v1/members/{}/transfer", member.id());
+    let reply = member.client().post(&path, &json!({})).await;
+    assert!(reply.status < 300, "{}", reply.complaint());
+    prints(
+        member.running(),
+        "still being compiled; handing the leadership over",
+    )
+    .await;
+    eventually("another member leads", async || {
+        (group.leader().await != slow)
+            .then_some(())
+            .ok_or("not yet")
+    })
+    .await;
+    kill(compiler, Signal::SIGCONT).unwrap();
 }

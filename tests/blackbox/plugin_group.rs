@@ -38,7 +38,11 @@ async fn writes(client: &Client, service: &AliStub, name: &str) {
 }
 
 /// Restarts a member with changes.
-async fn restart(group: &mut Cluster, index: usize, change: impl FnOnce(Daemon) -> Daemon) {
+pub(crate) async fn restart(
+    group: &mut Cluster,
+    index: usize,
+    change: impl FnOnce(Daemon) -> Daemon,
+) {
     let mut member = group.members.remove(index);
     if member.is_running() {
         member.stop().await;
@@ -188,4 +192,35 @@ async fn an_account_is_checked_against_the_zones_of_its_credentials() {
     account["credentials"]["access-key-secret"] = json!("another-secret");
     let wrong = check(&account).await.stderr;
     assert!(wrong.contains("refuses the credential"), "{wrong}");
+}
+
+/// A client that has waited too long for a compiler sends its request again.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_installation_that_is_sent_twice_succeeds_twice_and_raises_no_trouble() {
+    let home = TempDir::new().unwrap();
+    let group = Cluster::start().await;
+    let (member, client) = (&group.members[0], group.client(group.leader().await));
+    let file = home.path().join("plugin.wasm");
+    let line = format!("plugin install {}", file.display());
+    for version in ["0.2.0", "0.3.0"] {
+        fs::write(&file, alidns(version, |_| ())).unwrap();
+        let install = async {
+            let (first, second) = tokio::join!(ask(member, &line), ask(member, &line));
+            let _ = (first.done(), second.done());
+            for index in 0..3 {
+                runs(&group.client(index), version).await;
+            }
+        };
+        let watch = async {
+            loop {
+                let status = client.get("/api/v1/status").await.body;
+                assert!(!status.contains("plugins-differ"), "{status}");
+                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            }
+        };
+        tokio::select! {
+            () = install => {}
+            () = watch => {}
+        }
+    }
 }

@@ -76,6 +76,52 @@ async fn alidns_answers_an_address_that_goes_into_a_record_of_weight_zero() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn alidns_keeps_the_shares_of_addresses_through_a_drain_and_a_busy_zone() {
+    let vendor = alibaba().await;
+    let (provider, zone) = connect(&vendor).await;
+    let bench = Bench::new(&*provider, &zone).await;
+    vendor.insert(AliRecord {
+        is_balanced: false,
+        ..AliRecord::new("www", "A", TWO)
+    });
+    let weighted = |name, shares: &[(&str, Option<u32>)]| {
+        let mut set = set(name, &Vec::from_iter(shares.iter().map(|it| it.0)));
+        set.data
+            .values
+            .iter_mut()
+            .zip(shares)
+            .for_each(|(value, it)| value.weight = it.1);
+        set
+    };
+    let (both, drained) = ([(ONE, Some(400)), (TWO, Some(100))], [(TWO, Some(100))]);
+    for (shares, expected) in [
+        (&both[..], &[100, 25][..]),
+        (&drained, &[25]),
+        (&both, &[100, 25]),
+        (&[(ONE, Some(0)), (TWO, Some(5))], &[25]),
+        (&[(ONE, None), (TWO, None)], &[1, 1]),
+    ] {
+        vendor.fail_next("UpdateDNSSLBWeight", 400, "LastOperationNotFinished");
+        reconcile(&bench, &weighted("www A", shares)).await;
+        let mut served = vendor.records();
+        served.retain(|it| it.enabled && it.is_balanced);
+        served.sort_by_key(|it| it.value.clone());
+        assert_eq!(Vec::from_iter(served.iter().map(|it| it.weight)), expected);
+    }
+    let refused = [
+        weighted("* A", &both),
+        set("@ MX", &["0 mail.example.net"]),
+        set("_a._tcp SRV", &["0 0 0 ."]),
+    ];
+    for normal in provider.normalize(&zone, &refused).await.unwrap() {
+        assert!(
+            matches!(normal, Err(ProviderError::Unsupported(_))),
+            "{normal:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn alidns_refuses_texts_that_the_service_would_change() {
     let vendor = alibaba().await;
     let (provider, zone) = connect(&vendor).await;

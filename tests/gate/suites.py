@@ -127,8 +127,8 @@ OTHERS = [
     ),
     stories(
         "dns",
-        """dns dns_cookies dns_differential dns_dnssec dns_line_data dns_nested_lines dns_observers dns_policies
-           dns_records dns_survivor dns_tsig dns_uplinks dns_vendors dns_zones_come_and_go""",
+        """dns dns_cookies dns_differential dns_dnssec dns_line_data dns_nested_lines dns_observers dns_outages
+           dns_policies dns_records dns_survivor dns_tsig dns_uplinks dns_vendors dns_zones_come_and_go""",
         "host/dns host/wire host/base/outbound",
     ),
     stories(
@@ -149,8 +149,9 @@ OTHERS = [
     ),
     stories(
         "providers",
-        "dns_alidns",
-        "plugins wit host/wasm/sandbox host/wire host/dns/model tests/conformance tests/vendors tests/oracle",
+        "dns_alidns dns_provider_test",
+        """plugins wit host/wasm/sandbox host/wire host/dns/model host/dns/connections tests/conformance tests/vendors
+           tests/oracle""",
         also="binary(=conformance) | binary(=provider) | binary(=server)",
         needs=(VENDOR_SDKS, GO_PLUGINS),
     ),

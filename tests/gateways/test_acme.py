@@ -90,7 +90,9 @@ def test_the_server_writes_only_challenges_and_only_for_programs(zone, tmp_path)
         ]:
             assert send(url, challenge | body, JSON | headers).status == status
         assert zone.desired() == []
-        assert send(url, challenge, JSON).status == 200
+        answer = send(url, challenge, JSON)
+        assert answer.status == 200
+        assert f'"{challenge["value"]}"' in answer.text, "acme.sh looks for that"
     assert {record["line"] for record in zone.desired()} == {"default", "CT"}
 
 

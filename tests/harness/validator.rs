@@ -67,6 +67,11 @@ impl Validators {
         }
     }
 
+    /// Where Unbound listens.
+    pub fn address(&self) -> SocketAddr {
+        (Ipv4Addr::LOCALHOST, self.port.number()).into()
+    }
+
     /// What Unbound answers: `secure` or `insecure`, and the sorted data of the records. Panics if it rejects the
     /// answer.
     pub fn unbound(&self, name: &str, rtype: &str) -> String {

@@ -26,6 +26,10 @@ zones:
     dnssec: true
     ttl: 3600
     records:
+      # The members at both sites. The registrar needs the same names and addresses.
+      - {name: "@", type: NS, values: [ns1, ns2]}
+      - {name: ns1, type: A, values: [203.0.113.10]}
+      - {name: ns2, type: A, values: [198.51.100.10]}
       - {name: "@", type: MX, values: [10 mail]}
       - {name: "@", type: TXT, values: [v=spf1 mx -all]}
       - {name: mail, type: A, ttl: 600, values: [192.0.2.25]}

@@ -31,9 +31,9 @@ pub struct Options {
     /// A directory of plugins to load, and to reload when they change
     #[arg(long, value_name = "DIR")]
     pub plugins: Option<PathBuf>,
-    /// The address to answer DNS queries on, over UDP and TCP [default: none]
-    #[arg(long, value_name = "IP:PORT")]
-    pub dns_listen: Option<SocketAddr>,
+    /// The address to answer DNS queries on, over UDP and TCP; can be repeated [default: none]
+    #[arg(long, value_name = "IP:PORT", value_delimiter = ',')]
+    pub dns_listen: Vec<SocketAddr>,
     /// The address to answer clients of Redis Sentinel on [default: none]
     #[arg(long, value_name = "IP:PORT")]
     pub sentinel_listen: Option<SocketAddr>,
@@ -78,8 +78,13 @@ impl Options {
     /// The flags that were given.
     pub fn flags(&self) -> Vec<Flag> {
         let path = |path: &PathBuf| path.to_string_lossy().into_owned();
-        let [listen, dns_listen, sentinel_listen] =
-            [self.listen, self.dns_listen, self.sentinel_listen].map(|it| Some(it?.to_string()));
+        let [listen, sentinel_listen] =
+            [self.listen, self.sentinel_listen].map(|it| Some(it?.to_string()));
+        let dns_listen = self
+            .dns_listen
+            .iter()
+            .map(ToString::to_string)
+            .reduce(|all, it| format!("{all},{it}"));
         let join = (!self.join.is_empty()).then(|| self.join.clone());
         let format = self.log_format.and_then(|it| it.to_possible_value());
         let format = format.as_ref().map(|it| it.get_name());

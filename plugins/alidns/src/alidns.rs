@@ -10,7 +10,7 @@ use portolan_plugin::{
     http::{Effect, present},
     names::{relative_name, without_dot},
     pages,
-    records::{self, Failure, Record, Records},
+    records::{self, Failure, PLAIN_WEIGHT, Record, Records, takes_weight},
     sets::{self, show},
 };
 
@@ -18,6 +18,7 @@ use crate::{
     client::{Client, Domain, Line},
     line::LINES,
     record::{RECORD_TYPES, ServiceRecord, read_back},
+    weights,
 };
 
 /// The host of the public API.
@@ -43,8 +44,7 @@ impl Provider for AliDns {
 
     fn describe() -> Caps {
         Caps {
-            // No `weights`: the service has them behind a switch per name, so they stay as they are.
-            features: Features::LINES | Features::DISABLE,
+            features: Features::LINES | Features::DISABLE | Features::WEIGHTS,
             max_values: MAX_VALUES,
             ..Caps::of(RECORD_TYPES)
         }
@@ -114,7 +114,7 @@ impl Provider for AliDns {
     /// The TTL stays as it is: only the service knows its limits.
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let set = sets::normalize(zone, wanted, &Self::describe())?;
-        sets::respell(set, read_back)
+        weights::normal(sets::respell(set, read_back)?)
     }
 
     fn normalize(&self, host: &dyn Host, zone: &str, wanted: Vec<RecordSet>) -> Each<RecordSet> {
@@ -133,6 +133,108 @@ impl Provider for AliDns {
 
 impl Records for AliDns {
     fn records(
+        &self,
+        host: &dyn Host,
+        zone: &str,
+        name: Option<&str>,
+    ) -> Result<Vec<Record>, Error> {
+        let listed = self.listed(host, zone, name)?;
+        records::hide_weights(&listed, &mut |set| {
+            Ok(weights::matter(set.iter().map(|it| &it.value)))
+        })
+    }
+
+    fn write(
+        &self,
+        host: &dyn Host,
+        zone: &str,
+        standing: Option<&Record>,
+        set: &RecordSet,
+        value: &RecordValue,
+    ) -> Result<(), Failure> {
+        // The content comes first, so that the old one is never answered. An update that changes nothing fails.
+        if standing.is_none_or(|it| it.value.content != value.content || it.ttl != set.ttl) {
+            self.put(host, zone, standing, set, value)?;
+        }
+        // Other weights can wait until all records are there.
+        let Some(record) = standing.filter(|it| it.value.weight == Some(0) && value.enabled) else {
+            return Ok(());
+        };
+        let answered = match self.set_weight(host, record, PLAIN_WEIGHT) {
+            // The account may not set weights, or this record cannot have one now. A new one has the weight 1.
+            Err(Failure::Other(Error::Auth(_) | Error::Invalid(_))) => self
+                .delete(host, zone, record)
+                .and_then(|()| self.put(host, zone, None, set, value)),
+            result => result,
+        };
+        answered.map_err(|failure| failure.after("while replacing the weight 0"))
+    }
+
+    /// A new record has the plain weight, and one that was alone may still have another.
+    fn finish(&self, host: &dyn Host, zone: &str, set: &RecordSet) -> Result<(), Failure> {
+        let RecordKey {
+            name, rtype, line, ..
+        } = &set.key;
+        if !takes_weight(rtype) || set.values.iter().filter(|it| it.enabled).count() < 2 {
+            return Ok(());
+        }
+        let listed = self.listed(host, zone, Some(name))?;
+        let mut served = records::of_key(&listed, &set.key);
+        served.retain(|it| it.value.enabled);
+        let is_weighted = set.values.iter().any(|it| it.weight.is_some());
+        if is_weighted && served.iter().any(|it| it.value.weight.is_none()) {
+            let parameters = vec![
+                ("DomainName", zone.to_owned()),
+                (
+                    "SubDomain",
+                    format!("{}.{zone}", relative_name(name, zone)?),
+                ),
+                ("Type", rtype.clone()),
+                ("Line", LINES.theirs(line).to_owned()),
+                ("Open", "true".to_owned()),
+            ];
+            let what = format!("switching on the weights of {}", show(set));
+            self.client
+                .call(host, "SetDNSSLBStatus", Effect::Write, &what, parameters)?;
+        }
+        for record in served {
+            let wanted = set
+                .values
+                .iter()
+                .find(|it| it.content == record.value.content);
+            let wanted = wanted.and_then(|it| it.weight);
+            if let Some(weight) = wanted.or(record.value.weight.map(|_| PLAIN_WEIGHT))
+                && record.value.weight != Some(weight)
+            {
+                self.set_weight(host, record, weight)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn switch(
+        &self,
+        host: &dyn Host,
+        _: &str,
+        record: &Record,
+        enabled: bool,
+    ) -> Result<(), Failure> {
+        self.set_status(host, &record.key, &record.id, enabled)
+    }
+
+    fn delete(&self, host: &dyn Host, _: &str, record: &Record) -> Result<(), Failure> {
+        let Record { id, key, .. } = record;
+        let what = format!("deleting record {id} of {} {}", key.name, key.rtype);
+        let parameters = vec![("RecordId", id.clone())];
+        self.client
+            .call(host, "DeleteDomainRecord", Effect::Write, &what, parameters)
+            .map(drop)
+    }
+}
+
+impl AliDns {
+    /// The records with all weights that are switched on.
+    fn listed(
         &self,
         host: &dyn Host,
         zone: &str,
@@ -162,52 +264,6 @@ impl Records for AliDns {
         })
     }
 
-    fn write(
-        &self,
-        host: &dyn Host,
-        zone: &str,
-        standing: Option<&Record>,
-        set: &RecordSet,
-        value: &RecordValue,
-    ) -> Result<(), Failure> {
-        let Some(record) = standing.filter(|record| record.value.weight == Some(0)) else {
-            return self.put(host, zone, standing, set, value);
-        };
-        // The content comes first, so that the old one is never answered. An update that changes nothing fails.
-        if record.value.content != value.content || record.ttl != set.ttl {
-            self.put(host, zone, standing, set, value)?;
-        }
-        let answered = match self.reset_weight(host, record) {
-            // The account may not set weights, or this record cannot have one now. A new one has the weight 1.
-            Err(Failure::Other(Error::Auth(_) | Error::Invalid(_))) => self
-                .delete(host, zone, record)
-                .and_then(|()| self.put(host, zone, None, set, value)),
-            result => result,
-        };
-        answered.map_err(|failure| failure.after("while replacing the weight 0"))
-    }
-
-    fn switch(
-        &self,
-        host: &dyn Host,
-        _: &str,
-        record: &Record,
-        enabled: bool,
-    ) -> Result<(), Failure> {
-        self.set_status(host, &record.key, &record.id, enabled)
-    }
-
-    fn delete(&self, host: &dyn Host, _: &str, record: &Record) -> Result<(), Failure> {
-        let Record { id, key, .. } = record;
-        let what = format!("deleting record {id} of {} {}", key.name, key.rtype);
-        let parameters = vec![("RecordId", id.clone())];
-        self.client
-            .call(host, "DeleteDomainRecord", Effect::Write, &what, parameters)
-            .map(drop)
-    }
-}
-
-impl AliDns {
     /// Adds or updates a record. Line and TTL are always sent: the service resets them to its defaults if they
     /// are left out.
     fn put(
@@ -253,9 +309,12 @@ impl AliDns {
             .map_err(|failure| failure.after("after it was added"))
     }
 
-    fn reset_weight(&self, host: &dyn Host, record: &Record) -> Result<(), Failure> {
+    fn set_weight(&self, host: &dyn Host, record: &Record, weight: u32) -> Result<(), Failure> {
         let what = format!("setting the weight of record {}", record.id);
-        let parameters = vec![("RecordId", record.id.clone()), ("Weight", "1".to_owned())];
+        let parameters = vec![
+            ("RecordId", record.id.clone()),
+            ("Weight", weight.to_string()),
+        ];
         self.client
             .call(host, "UpdateDNSSLBWeight", Effect::Write, &what, parameters)
             .map(drop)
@@ -271,7 +330,12 @@ impl AliDns {
         let info = self
             .client
             .call(host, "DescribeDomainInfo", Effect::Read, &what, parameters)?;
-        Ok(info.min_ttl.unwrap_or(1).clamp(1, MAX_TTL))
+        // Not every reply has it.
+        let of_edition = match info.version_code.as_str() {
+            "mianfei" | "version_personal" => 600,
+            _ => 1,
+        };
+        Ok(info.min_ttl.unwrap_or(of_edition).clamp(1, MAX_TTL))
     }
 
     fn set_status(

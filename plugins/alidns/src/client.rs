@@ -1,5 +1,7 @@
 //! The API: signed calls, their replies, and the meaning of its errors.
 
+use std::time::Duration;
+
 use portolan_plugin::{
     Endpoint, HmacChain, Host,
     dns::Error,
@@ -16,6 +18,9 @@ use crate::{
 
 const VERSION: &str = "2015-01-09";
 
+/// A zone is busy for a while after a write, for how long is not documented. The pauses between attempts. Milliseconds.
+const BUSY: (&str, [u64; 4]) = ("LastOperationNotFinished", [100, 200, 400, 800]);
+
 /// The API at one endpoint.
 pub(crate) struct Client {
     pub(crate) endpoint: Endpoint,
@@ -31,6 +36,7 @@ pub(crate) struct Reply {
     pub(crate) domain_records: Option<Records>,
     pub(crate) record_lines: Option<Lines>,
     pub(crate) min_ttl: Option<u32>,
+    pub(crate) version_code: String,
     pub(crate) record_id: Option<String>,
     code: String,
     message: String,
@@ -80,14 +86,18 @@ impl Client {
         what: &str,
         parameters: Vec<(&str, String)>,
     ) -> Result<Reply, Failure> {
-        let response = self
-            .signed(host, action, parameters)?
-            .effect(effect)
-            .send(host)?;
-        if response.is_success() {
-            return Ok(response.json(what)?);
+        let mut pauses = BUSY.1.into_iter();
+        loop {
+            let request = self.signed(host, action, parameters.clone())?;
+            let response = request.effect(effect).send(host)?;
+            if response.is_success() {
+                return Ok(response.json(what)?);
+            }
+            match pauses.next().filter(|_| response.text().contains(BUSY.0)) {
+                Some(pause) => host.sleep(Duration::from_millis(pause)),
+                None => return Err(failure(&response, effect, what)),
+            }
         }
-        Err(failure(&response, effect, what))
     }
 
     fn signed(

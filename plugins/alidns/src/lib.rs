@@ -10,6 +10,7 @@ mod alidns;
 mod client;
 mod line;
 mod record;
+mod weights;
 
 pub use alidns::AliDns;
 

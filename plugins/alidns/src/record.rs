@@ -4,7 +4,7 @@ use portolan_plugin::{
     content::{from_plain, through_plain, txt_to_plain},
     dns::{RecordKey, RecordValue},
     names::absolute,
-    records::Record,
+    records::{Record, takes_weight},
 };
 use serde::Deserialize;
 
@@ -37,6 +37,9 @@ pub(crate) struct ServiceRecord {
     pub(crate) priority: Option<u16>,
     #[serde(default)]
     pub(crate) weight: Option<u32>,
+    /// Whether weights are switched on for its name, type and line.
+    #[serde(default)]
+    pub(crate) lba_status: Option<bool>,
     #[serde(default)]
     pub(crate) remark: Option<String>,
 }
@@ -45,6 +48,8 @@ impl ServiceRecord {
     /// The record in the form that the SDK uses for all services.
     pub(crate) fn into_record(self, zone: &str) -> Record {
         let locked = "is locked; unlock it in the Alibaba Cloud DNS console";
+        let enabled = !self.status.eq_ignore_ascii_case("disable");
+        let is_weighed = enabled && self.lba_status != Some(false) && takes_weight(&self.rtype);
         Record {
             key: RecordKey::new(
                 absolute(&self.rr, zone),
@@ -53,10 +58,8 @@ impl ServiceRecord {
             ),
             ttl: self.ttl,
             value: RecordValue {
-                // Other weights are not managed. This one keeps the record from being answered, so it must
-                // differ from every desired value.
-                weight: self.weight.filter(|weight| *weight == 0),
-                enabled: !self.status.eq_ignore_ascii_case("disable"),
+                weight: self.weight.filter(|_| is_weighed),
+                enabled,
                 ..RecordValue::new(from_plain(&self.rtype, self.priority, &self.value))
             },
             locked: self.locked.then(|| locked.to_owned()),
@@ -67,14 +70,8 @@ impl ServiceRecord {
 
     /// What else the service stores with the record, where it differs from the defaults.
     fn extras(&self) -> String {
-        let mut extras = Vec::new();
-        if let Some(weight) = self.weight.filter(|weight| *weight > 1) {
-            extras.push(format!("weight {weight} for {}", self.value));
-        }
-        if let Some(remark) = self.remark.as_deref().filter(|remark| !remark.is_empty()) {
-            extras.push(format!("remark {remark}"));
-        }
-        extras.join(" ")
+        let remark = self.remark.as_deref().filter(|remark| !remark.is_empty());
+        remark.map(|it| format!("remark {it}")).unwrap_or_default()
     }
 }
 
@@ -85,7 +82,16 @@ pub(crate) fn read_back(rtype: &str, content: &str) -> Result<String, String> {
     {
         return Err(format!("the service {flaw} of the TXT value `{content}`"));
     }
-    through_plain(rtype, content)
+    let mut words = content.split(' ');
+    match (rtype, words.next().map(str::parse), words.next_back()) {
+        ("MX", Some(Ok(0 | 51..=u16::MAX)), _) => Err(format!(
+            "the service has MX preferences from 1 to 50, and not `{content}`"
+        )),
+        ("MX" | "SRV", _, Some(".")) => {
+            Err(format!("the service refuses the target `.` of `{content}`"))
+        }
+        _ => through_plain(rtype, content),
+    }
 }
 
 /// What the service does wrong with a text, as DNSControl found it in December 2025.
@@ -160,7 +166,7 @@ mod tests {
         assert_eq!(sets[1].ttl, 60);
         assert!(sets[1].values[0].enabled);
         assert!(!sets[1].values[1].enabled);
-        assert_eq!(sets[1].extras, "1 weight 5 for 192.0.2.1 remark eu\n");
+        assert_eq!(sets[1].extras, "1 remark eu\n");
         assert_eq!(sets[2].extras, "");
     }
 

@@ -12,6 +12,8 @@ use serde_json::{Value, json};
 use crate::account::Account;
 
 const VERSION: &str = "api-version=2018-05-01";
+/// The query for the first page of a whole zone. Without `$top` a page has 100 sets, and each counts against a quota.
+pub(crate) const LARGE_PAGES: &str = "api-version=2018-05-01&$top=1000";
 
 /// The items of one page, and the query of the next.
 pub(crate) type Page = (Vec<Value>, Option<String>);

@@ -117,7 +117,8 @@ impl Provider for Azure {
         cursor: Option<&str>,
     ) -> Result<RecordPage, Error> {
         let api = self.api(host, zone)?;
-        let (mut found, mut next) = api.sets(cursor)?;
+        let (mut found, mut next) =
+            api.sets(cursor.or(name.is_none().then_some(api::LARGE_PAGES)))?;
         // The list has no filter for one name. Beyond one page, asking for each type takes a known number of requests.
         if let Some(name) = name
             && next.take().is_some()

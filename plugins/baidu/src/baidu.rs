@@ -23,7 +23,7 @@ use crate::{
 
 /// The host of the public API.
 const HOST: &str = "dns.baidubce.com";
-const TYPES: [&str; 8] = ["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
+const TYPES: [&str; 7] = ["A", "AAAA", "CNAME", "MX", "NS", "SRV", "TXT"];
 /// In seconds; a guess.
 const MAX_TTL: u32 = 86_400;
 

@@ -28,9 +28,24 @@ pub(crate) struct Domain {
     id: u64,
     domain_name: String,
     pack_id: Option<u32>,
+    resolving_status: Option<Status>,
 }
 
 impl Domain {
+    /// Why the service answers nobody for this zone, if it is the one with this name. A zone whose name servers are
+    /// not yet the service's can be prepared.
+    pub(crate) fn why_unserved(&self, name: &str) -> Option<&'static str> {
+        let status = self
+            .resolving_status
+            .as_ref()
+            .filter(|_| self.domain_name.eq_ignore_ascii_case(name))?;
+        match status.0? {
+            4 => Some("is paused; resume it in the console of JD Cloud"),
+            9 => Some("is suspended by its registry"),
+            _ => None,
+        }
+    }
+
     pub(crate) fn hosted(self) -> HostedZone {
         let edition = self.pack_id.unwrap_or(0);
         HostedZone {
@@ -202,6 +217,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_paused_zone_is_not_served_and_one_that_is_not_yet_delegated_can_be_prepared() {
+        for (status, is_refused) in [(json!(4), true), (json!("9"), true), (json!("5"), false)] {
+            let listed = json!({"id": 1, "domainName": "example.com", "resolvingStatus": status});
+            let zone: Domain = serde_json::from_value(listed).unwrap();
+            assert_eq!(zone.why_unserved("example.com").is_some(), is_refused);
+            assert_eq!(zone.why_unserved("ample.com"), None);
+        }
+    }
 
     #[test]
     fn a_record_is_paused_by_a_number_or_its_digits_and_is_on_the_last_line_of_its_path() {

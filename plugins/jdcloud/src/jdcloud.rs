@@ -182,6 +182,11 @@ impl JdCloud {
         let what = "listing the zones";
         pages::all(what, |page| {
             let (total, listed) = self.0.page(host, what, "", filter, page)?;
+            if let Some((_, zone)) = filter
+                && let Some(why) = listed.iter().find_map(|it: &Domain| it.why_unserved(zone))
+            {
+                return Err(Error::Conflict(format!("the zone {zone} {why}")));
+            }
             Ok((total, listed.into_iter().map(Domain::hosted).collect()))
         })
     }

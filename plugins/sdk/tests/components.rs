@@ -29,7 +29,7 @@ const ALL_TYPES: [&str; 6] = [
 ];
 /// The same for providers that sign with a variant of Signature Version 4, and have weights and editions.
 const MAX_BYTES_WEIGHTS: usize = 370_000;
-const WEIGHTS: [&str; 2] = ["volcengine", "jdcloud"];
+const WEIGHTS: [&str; 3] = ["alidns", "volcengine", "jdcloud"];
 /// What each code in a manifest's `lines` adds. A component holds its manifest twice, as a section and as data.
 const BYTES_PER_LINE: usize = 64;
 /// What every plugin may import: the parts of WASI that Rust's standard library uses. The daemon

@@ -102,6 +102,9 @@ fn failure(response: &Response, what: &str, refusal: &Refusal, request: &str) ->
         "ErrSpecNotValid" => Error::Invalid(format!(
             "{text}; check what the zone's edition allows: TTL, line, weights, number of records"
         )),
+        "ErrQuotaExceeded" | "ErrAccountRecordCountLimited" | "ErrZoneRecordCountLimited" => {
+            Error::Quota(text)
+        }
         "FlowLimitExceeded" => response.throttled(text),
         "InvalidTimestamp" => Error::Auth(format!("{text}; check the daemon's clock")),
         "AccessDenied"

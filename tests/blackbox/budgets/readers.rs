@@ -86,6 +86,8 @@ const READERS: &[(&str, Trial)] = &[
     ("cli/commands/src/kv.rs", Read("kv set a --file FILE", None, "larger than 64 MiB")),
     ("cli/session/src/input.rs", Read("kv txn FILE", None, "larger than 64 MiB")),
     ("cli/commands/src/dns/zone_file/import.rs", Read("dns zone import example.com FILE", None, "larger than 64 MiB")),
+    ("cli/commands/src/dns/zone_file/included.rs",
+     Read("dns zone import example.com FILE", Some(|| b"$INCLUDE /dev/zero\n".into()), "not a regular file")),
     ("cli/commands/src/dns/lines/import.rs", Read("dns line import a FILE", None, "larger than 256 MiB")),
     ("", Read("dns line import a FILE", Some(|| gzip(",", 250)), "100 times its size")),
     ("cli/state-files/src/files.rs", Read("diff FILE", None, "64 MiB")),

@@ -36,6 +36,30 @@ async fn account() -> AliStub {
     server
 }
 
+#[tokio::test]
+async fn weights_that_were_set_at_the_vendor_stay_and_are_named() {
+    let server = AliStub::start("id", "secret", &[ZONE]).await;
+    let group = cluster_with_plugins(&built_plugins()).await;
+    let client = group.client(group.leader().await);
+    let binding = json!({
+        "plugin": "alidns", "settings": {"endpoint": server.url()}, "hosts": [server.url()], "zones": [ZONE],
+        "credentials": {"access-key-id": "id", "access-key-secret": "secret"},
+    });
+    bind(&client, "ali", &binding).await;
+    let www = json!({"name": "www", "type": "A", "ttl": 600, "values": ["192.0.2.1", "192.0.2.2"]});
+    super::want_accepted(&client, ZONE, json!([www])).await;
+    in_sync(&client, ZONE).await;
+    server.edit(&server.records()[0].id, |record| record.weight = 80);
+    let plan = get(&client, &format!("/api/v1/dns/plan?zone={ZONE}")).await;
+    assert!(
+        plan["zones"][0]["warnings"]
+            .to_string()
+            .contains("weight 80"),
+        "{plan}"
+    );
+    assert_eq!(super::planned(&client, ZONE).await, [""; 0]);
+}
+
 async fn get(client: &Client, path: &str) -> Value {
     let reply = client.get(path).await;
     assert_eq!(reply.status, 200, "{}", reply.body);
@@ -86,7 +110,9 @@ async fn an_account_is_listed_adopted_steered_and_released_without_a_write() {
     let existing = async |query: &str| get(&client, &format!("{AT}/existing?{query}")).await;
     let first = existing("find=www&line=default").await;
     assert!(
-        first["sets"][0]["extras"].to_string().contains("weight 5"),
+        first["sets"][0]["values"]
+            .to_string()
+            .contains("\"weight\":5"),
         "{first}"
     );
     let requests = server.requests().len();

@@ -49,6 +49,8 @@ pub struct AliRecord {
     pub remark: Option<String>,
     /// A record of weight 0 is not answered, according to the vendor's page "Weight configuration".
     pub weight: u32,
+    /// Whether weights are switched on. It is a guess that they are for a record that the API adds alone.
+    pub is_balanced: bool,
 }
 
 /// A running stand-in on loopback. Dropping it stops it.
@@ -288,6 +290,7 @@ impl AliRecord {
             locked: false,
             remark: None,
             weight: 1,
+            is_balanced: true,
         }
     }
 
@@ -296,6 +299,7 @@ impl AliRecord {
             "RecordId": self.id, "DomainName": self.domain, "RR": self.rr, "Type": self.rtype,
             "Value": self.value, "Line": self.line, "TTL": self.ttl, "Locked": self.locked,
             "Status": if self.enabled { "ENABLE" } else { "DISABLE" }, "Weight": self.weight,
+            "LbaStatus": self.is_balanced,
         });
         if let Some(priority) = self.priority {
             json["Priority"] = priority.into();

@@ -17,9 +17,9 @@ use axum::extract::{Request, State};
 use axum::response::NoContent;
 use http::{HeaderMap, StatusCode};
 use portolan_api_types::dns::{
-    AccountZones, AllChanges, DnsEventList, LineMatrix, OneProvider, OneZone, RecordsOptions,
-    RecordsView, ServiceFilter, SteeringEvent, SurvivorZones, Verifications, ZoneHistory, ZoneList,
-    ZonePlans, ZoneStatuses,
+    AccountZones, AllChanges, DnsEventList, LineMatrix, OneProvider, OneZone, ProviderTest,
+    RecordsOptions, RecordsView, ServiceFilter, SteeringEvent, SurvivorZones, TestOptions,
+    Verifications, ZoneHistory, ZoneList, ZonePlans, ZoneStatuses,
 };
 use portolan_nameserver::{PLUGIN, delete_zone, served_zones};
 use serde_json::Value;
@@ -42,6 +42,36 @@ pub(crate) async fn check_provider(
     Names(name): Names,
 ) -> Result<Json<AccountZones>, ApiError> {
     Ok(Json(state.steering.catalogue.bindings.check(&name).await?))
+}
+
+/// `POST /api/v1/dns/providers/{name}/test`
+pub(crate) async fn start_provider_test(
+    State(state): Shared,
+    Names(name): Names,
+    Params(TestOptions { zone }): Params<TestOptions>,
+) -> Result<Json<ProviderTest>, ApiError> {
+    let bindings = &state.steering.catalogue.bindings;
+    Ok(Json(bindings.start_test(&name, zone).await?))
+}
+
+/// `GET /api/v1/dns/providers/{name}/test`
+pub(crate) async fn provider_test(
+    State(state): Shared,
+    Names(name): Names,
+) -> Result<Json<ProviderTest>, ApiError> {
+    Ok(Json(
+        state.steering.catalogue.bindings.last_test(&name).await?,
+    ))
+}
+
+/// `DELETE /api/v1/dns/providers/{name}/test`
+pub(crate) async fn stop_provider_test(
+    State(state): Shared,
+    Names(name): Names,
+) -> Result<Json<ProviderTest>, ApiError> {
+    Ok(Json(
+        state.steering.catalogue.bindings.stop_test(&name).await?,
+    ))
 }
 
 /// `GET /api/v1/dns/zones/{zone}/records`

@@ -72,7 +72,9 @@ impl Client {
             .memory
             .as_ref()
             .map_or(0, |it| it.share(MemoryUse::Built) / 4 * 3);
-        let is_packed = matches!(file, [b'P', b'K', ..] | [0x1f, 0x8b, ..]);
+        let is_packed = matches!(file, [b'P', b'K', ..] | [0x1f, 0x8b, ..])
+            // A zone file with `$GENERATE`, in any case and encoding.
+            || file.split(|it| *it == b'$').skip(1).any(|after| after.iter().find(|it| **it != 0).is_some_and(|it| it.eq_ignore_ascii_case(&b'g')));
         let bytes = if is_packed {
             share
         } else {

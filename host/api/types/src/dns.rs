@@ -5,9 +5,9 @@ use portolan_dns::{Action, ActionKind, BindingName, LineCode, SiteCode, ZoneName
 pub use portolan_steering::{
     AccountZones, ActionView, BindingSpec, BindingView, ChangeError, CheckView, FigureReport,
     Figures, HistoryEntry, LineBasis, LineHealthView, LineOutage, LineSiteView, OwnerView,
-    PlanView, RecordSpec, RecordsSpec, RecordsView, RefusalView, ReleasedLines, ServiceSpec,
-    ServiceView, SiteSpec, SiteView, SteeringEvent, SurvivorView, ValueSpec, Verification,
-    ZoneChange, ZoneState, ZoneStatus, ZoneView,
+    PlanView, ProviderTest, RecordSpec, RecordsSpec, RecordsView, RefusalView, ReleasedLines,
+    ServiceSpec, ServiceView, SiteSpec, SiteView, SteeringEvent, SurvivorView, ValueSpec,
+    Verification, ZoneChange, ZoneState, ZoneStatus, ZoneView,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -179,6 +179,34 @@ pub enum ForcedTo {
 pub fn check_provider(name: &BindingName) -> Call<AccountZones> {
     let path = ProviderResource::path(name.as_str());
     Call::new(Method::POST, path + "/check")
+}
+
+/// The query that begins the test of a provider.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct TestOptions {
+    /// One of the provider's zones; by default its first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<ZoneName>,
+}
+
+fn test_path(name: &BindingName) -> String {
+    ProviderResource::path(name.as_str()) + "/test"
+}
+
+/// Begins the conformance suite through a provider, unless it is under way.
+pub fn start_provider_test(name: &BindingName, options: &TestOptions) -> Call<ProviderTest> {
+    Call::new(Method::POST, with_query(&test_path(name), options))
+}
+
+/// The last test of a provider.
+pub fn provider_test(name: &BindingName) -> Call<ProviderTest> {
+    Call::new(Method::GET, test_path(name))
+}
+
+/// Has that test delete its records, and end.
+pub fn stop_provider_test(name: &BindingName) -> Call<ProviderTest> {
+    Call::new(Method::DELETE, test_path(name))
 }
 
 /// Moves a site's lines to other sites, if any can serve them.

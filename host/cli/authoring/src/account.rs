@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use portolan_commands::flags::{self, AccessFlags, CredentialSources};
-use portolan_dns::{BindingName, DnsProvider, UnsealedAccess, UnsealedBinding};
+use portolan_dns::{BindingName, DnsProvider, UnsealedAccess, UnsealedBinding, ZoneName};
 use portolan_sandbox::{Grants, Plugin, Sandbox, SandboxOptions, Tape};
 use portolan_steering::connect_to;
 use prometheus::Registry;
@@ -46,6 +46,14 @@ pub(crate) struct TapeFlags {
     /// Take the account and all responses from such a file, and send nothing
     #[arg(long, value_name = "FILE")]
     replay: Option<PathBuf>,
+}
+
+impl TapeFlags {
+    /// The zone of a replay, if that is a report of `portolan dns provider test`.
+    pub(crate) fn zone_in_use(&self) -> Result<Option<ZoneName>, AuthorError> {
+        let recording: Option<Recording> = self.replay.as_deref().map(read_json).transpose()?;
+        Ok(recording.and_then(|it| it.zone_in_use))
+    }
 }
 
 /// A sandbox with the default limits of a daemon.

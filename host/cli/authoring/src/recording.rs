@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use portolan_dns::ZoneName;
 use portolan_sandbox::Exchange;
 use portolan_text::Kind;
 use serde::de::DeserializeOwned;
@@ -20,6 +21,12 @@ pub(crate) struct Recording {
     /// Only their names.
     pub(crate) credentials: Vec<String>,
     pub(crate) exchanges: Vec<Exchange>,
+    /// Where `portolan dns provider test` has run the suite.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) zone_in_use: Option<ZoneName>,
+    /// What that command has found, for people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) result: Option<Value>,
 }
 
 impl Recording {

@@ -3,10 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use portolan_dns::suite::Place;
 use portolan_dns::{DnsProvider, DomainName, ProviderError, ZoneName, all_zones, observe, suite};
 use portolan_sandbox::PluginKind;
 use portolan_sandbox::migration::{Budget, MigrationPolicy};
 use serde_json::{Value, json};
+use tokio::signal::ctrl_c;
 
 use crate::account::{AccountFlags, TapeFlags, cache_dir, sandbox};
 use crate::error::{AuthorError, BINDING};
@@ -178,7 +180,9 @@ impl Test {
     pub(crate) async fn run(self) -> Result<String, AuthorError> {
         let sandbox = sandbox(cache_dir())?;
         let (account, tape) = (self.account, self.tape);
-        let refused = match (account.load(&sandbox).await?.kind(), self.zone) {
+        let in_use = tape.zone_in_use()?.map(|it| (it, Place::Subtree));
+        let zone = in_use.or(self.zone.map(|it| (it, Place::Zone)));
+        let refused = match (account.load(&sandbox).await?.kind(), zone) {
             (PluginKind::Notifier, _) => {
                 notifier::test(account, &sandbox, tape).await?;
                 Vec::new()
@@ -187,9 +191,11 @@ impl Test {
                 let (text, json) = crate::steering::test(&account).await?;
                 return Ok(self.output.choose(text, &json));
             }
-            (_, Some(zone)) => {
+            (_, Some((zone, place))) => {
                 let report = account.with_provider(&sandbox, tape, async |provider| {
-                    let report = suite::run_live(provider, &zone).await;
+                    let interrupted = tokio::spawn(interrupted());
+                    let is_stopped = || interrupted.is_finished();
+                    let report = suite::run_live(provider, &zone, place, &is_stopped).await;
                     report.map_err(AuthorError::Suite)
                 });
                 report.await?.refused
@@ -205,4 +211,15 @@ impl Test {
             .output
             .choose(text, &json!({"passed": true, "refused": refused})))
     }
+}
+
+/// Returns at the first Ctrl-C, so that the suite deletes its records. The second one ends the program.
+async fn interrupted() {
+    if ctrl_c().await.is_err() {
+        return std::future::pending().await;
+    }
+    tokio::spawn(async {
+        let _ = ctrl_c().await;
+        std::process::exit(130)
+    });
 }

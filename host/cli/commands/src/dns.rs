@@ -14,6 +14,7 @@ mod plan;
 mod plan_text;
 pub(crate) mod provider_access;
 pub(crate) mod provider_changes;
+mod provider_test;
 mod providers;
 mod record;
 mod records;

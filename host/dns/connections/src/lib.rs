@@ -1,5 +1,6 @@
 //! Access to providers. [`Connections`] connects each binding to its plugin (`plugins`), and keeps a `queue` for it
 //! that limits the rate. `calls` makes and measures each call, with the priority of the caller's `ticket`.
+//! `provider_tests` runs the conformance suite through a binding.
 
 #![forbid(unsafe_code)]
 
@@ -8,6 +9,7 @@ mod calls;
 pub mod leaders_quota;
 mod meter;
 mod plugins;
+pub mod provider_tests;
 mod queue;
 mod ticket;
 
@@ -63,6 +65,7 @@ pub struct Connections {
     options: SteeringOptions,
     meter: Arc<CallMeter>,
     queues: Mutex<HashMap<BindingName, Arc<BindingQueue>>>,
+    tests: provider_tests::Runs,
 }
 
 impl Connections {
@@ -79,6 +82,7 @@ impl Connections {
             options: options.clone(),
             meter: Arc::new(CallMeter::new(registry)?),
             queues: Mutex::default(),
+            tests: provider_tests::Runs::default(),
         })
     }
 
@@ -100,15 +104,24 @@ impl Connections {
                 provider
             }
         };
-        Ok(ProviderCalls {
+        Ok(self.calls(name, binding, provider))
+    }
+
+    fn calls(
+        &self,
+        name: &BindingName,
+        binding: &Stored<Binding>,
+        provider: Arc<dyn DnsProvider>,
+    ) -> ProviderCalls {
+        ProviderCalls {
             provider,
             binding: name.clone(),
-            queue,
+            queue: self.queue(name),
             meter: Arc::clone(&self.meter),
             watch: BindingWatch::new(&self.store.member, name, binding.modified),
             max_pages: self.options.max_pages,
             deadline: Duration::from_millis(self.options.read_ms),
-        })
+        }
     }
 
     /// The bindings whose files of rotating credentials this member cannot use, and why. It reads them all, so that a
@@ -238,5 +251,6 @@ impl Connections {
     /// Drops all queues and connections, because this member no longer leads.
     pub fn clear(&self) {
         self.queues.lock().clear();
+        self.tests.stop_all();
     }
 }

@@ -9,17 +9,20 @@ use async_trait::async_trait;
 use portolan_dns::{
     BindingName, Caps, Change, ConnectError, DnsProvider, DomainName, Features, InvalidValue, Line,
     LineCode, LineMap, Outcome, PerItem, ProviderError, Providers, RecordData, RecordKey,
-    RecordPage, RecordSet, RecordType, RecordValue, SetId, UnsealedBinding, Zone, ZoneName,
-    ZonePage,
+    RecordPage, RecordSet, RecordType, RecordValue, Recorder, SetId, UnsealedBinding, Zone,
+    ZoneName, ZonePage,
 };
 use portolan_sandbox::{
     self as sandbox, BindingError, CallError, CnameSupport, DnsPlugin, Grants, HostGrant, Plugin,
-    PluginState, PluginStatus, Plugins,
+    PluginState, PluginStatus, Plugins, Tape,
 };
 use serde_json::Value;
 use tokio::sync::watch;
 
 use self::records::parse_all;
+
+/// The most that is kept of the exchanges of a test.
+const RECORDED_BYTES: usize = 8 << 20;
 
 /// Provides the installed plugins as DNS providers.
 pub struct PluginProviders(pub Plugins);
@@ -30,6 +33,21 @@ impl Providers for PluginProviders {
         let name = &unsealed.plugin;
         let plugin = self.0.get(name).ok_or_else(|| missing(&self.0, name))?;
         connect_to(&plugin, unsealed)
+    }
+
+    fn connect_recorded(
+        &self,
+        unsealed: UnsealedBinding,
+    ) -> Result<(Arc<dyn DnsProvider>, Recorder), ConnectError> {
+        let name = &unsealed.plugin;
+        let plugin = self.0.get(name).ok_or_else(|| missing(&self.0, name))?;
+        let tape = Arc::new(Tape::of_bytes(RECORDED_BYTES));
+        let provider = connect_with(&plugin, unsealed, Some(Arc::clone(&tape)))?;
+        let exchanges = move || {
+            let all = Some(tape.exchanges()).filter(|it| !it.is_empty() && !tape.is_full())?;
+            serde_json::to_value(all).ok()
+        };
+        Ok((provider, Box::new(exchanges)))
     }
 
     async fn prepare(&self, plugin: &str) {
@@ -59,6 +77,14 @@ impl Providers for PluginProviders {
 pub fn connect_to(
     plugin: &Plugin,
     unsealed: UnsealedBinding,
+) -> Result<Arc<dyn DnsProvider>, ConnectError> {
+    connect_with(plugin, unsealed, None)
+}
+
+fn connect_with(
+    plugin: &Plugin,
+    unsealed: UnsealedBinding,
+    tape: Option<Arc<Tape>>,
 ) -> Result<Arc<dyn DnsProvider>, ConnectError> {
     let UnsealedBinding {
         binding,
@@ -99,6 +125,7 @@ pub fn connect_to(
             .map_err(|error| refuse(String::new(), error.to_string()))?,
         proxy_login: access.proxy_login,
         client_key: access.client_key,
+        tape,
     });
     let reachable = plugin.check_access(&grants);
     reachable.map_err(|error| refuse(error.at, error.reason))?;
@@ -365,7 +392,7 @@ fn caps(caps: sandbox::Caps, cname: &[CnameSupport]) -> Result<Caps, ProviderErr
 
 fn from_plugin(set: sandbox::RecordSet) -> Result<RecordSet, InvalidValue> {
     let key = RecordKey {
-        name: DomainName::parse(&set.key.name)?,
+        name: DomainName::parse_plain(&set.key.name)?,
         rtype: RecordType::parse(&set.key.rtype)?,
         line: LineCode::parse(&set.key.line)?,
         set_id: SetId::parse(&set.key.set_id)?,

@@ -20,7 +20,7 @@ pub(crate) const ALGORITHM: u8 = 13;
 const FLAGS: u16 = 257;
 const PROTOCOL: u8 = 3;
 /// The digests of DS records, by their numbers. New records get the first.
-const DIGESTS: [(u8, &digest::Algorithm); 3] =
+pub(crate) const DIGESTS: [(u8, &digest::Algorithm); 3] =
     [(2, &SHA256), (4, &SHA384), (1, &SHA1_FOR_LEGACY_USE_ONLY)];
 
 /// A key as it is stored.

@@ -5,12 +5,13 @@
 //!
 //! * `key` → `zone_keys`: one key, and the document with all keys of a zone.
 //! * `phase`, `steps`: where a zone stands, and what an operator's order or the leader's observation makes of it.
-//! * `parent`: the port to the parent zone's servers, [`Parents`].
+//! * `parent`: the port to the parent zone's servers, [`Parents`]. `chain`: whether their DS records fit any zone.
 //! * `signer`: RRSIG records. `nsec`: the records of compact denial (RFC 9824).
 //! * `view`: what operators see, and the troubles.
 
 #![forbid(unsafe_code)]
 
+mod chain;
 mod error;
 mod key;
 mod nsec;
@@ -21,6 +22,7 @@ mod steps;
 mod view;
 mod zone_keys;
 
+pub use chain::Anchors;
 pub use error::DnssecError;
 pub use key::ZoneKey;
 pub use nsec::{Denied, NXNAME, nsec};

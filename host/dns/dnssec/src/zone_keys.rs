@@ -89,6 +89,11 @@ impl ZoneKeys {
         self.phase
     }
 
+    /// Whether signing is to end.
+    pub fn is_ending(&self) -> bool {
+        self.phase.is_ending()
+    }
+
     /// When the phase's wait ends, if it has begun. Milliseconds since 1970.
     pub fn until_ms(&self) -> Option<u64> {
         self.until_ms

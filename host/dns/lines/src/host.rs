@@ -36,6 +36,8 @@ impl SiteHost {
             ("host.name", "is an address; give it in `addresses`")
         } else if name.starts_with('*') {
             ("host.name", "is a wildcard; name one host")
+        } else if !self.name.is_plain() {
+            ("host.name", "has characters that no host name has")
         } else if !name.contains('.') {
             ("host.name", "has only one label; write the full name")
         } else if !site.addresses.is_empty() {
@@ -52,7 +54,7 @@ impl SiteHost {
 /// A check that asks for `name` in its `Host` header and by SNI, unless it names a host itself. The servers behind a
 /// host name are shared, and tell their customers apart by that name.
 pub(crate) fn asking_for(check: &Check, name: &DomainName) -> Check {
-    let name = name.as_str().replacen('*', ANY_LABEL, 1);
+    let name = host_for(name);
     let mut check = check.clone();
     match &mut check.kind {
         CheckKind::Http(http) => {
@@ -65,6 +67,50 @@ pub(crate) fn asking_for(check: &Check, name: &DomainName) -> Check {
         CheckKind::Tcp { .. } | CheckKind::Icmp | CheckKind::Command { .. } => {}
     }
     check
+}
+
+/// Whether a check could name a host, and asks for the address instead.
+pub fn names_no_host(check: &Check) -> bool {
+    match &check.kind {
+        CheckKind::Http(http) => {
+            http.host.is_none() && http.tls.as_ref().is_none_or(|it| it.server_name.is_none())
+        }
+        CheckKind::Tls { tls, .. } => tls.server_name.is_none(),
+        CheckKind::Tcp { .. } | CheckKind::Icmp | CheckKind::Command { .. } => false,
+    }
+}
+
+impl Service {
+    /// The service as it is stored in place of `before`. Its check asks for the name that its clients ask for, unless it
+    /// names another, or is one that has asked for the address so far.
+    #[must_use]
+    pub fn with_named_check(mut self, before: Option<&Self>) -> Self {
+        let (Ok(name), Some(check)) = (self.domain(), &mut self.check) else {
+            return self;
+        };
+        if before
+            .and_then(|it| it.check.as_ref())
+            .is_some_and(names_no_host)
+        {
+            return self;
+        }
+        let named = match &mut check.kind {
+            CheckKind::Http(http) => &mut http.host,
+            CheckKind::Tls { tls, .. } => &mut tls.server_name,
+            _ => return self,
+        };
+        // It follows a service that gets another name.
+        let former = before.and_then(|it| it.domain().ok());
+        named.take_if(|it| former.is_some_and(|former| former != name && *it == host_for(&former)));
+        if names_no_host(check) {
+            *check = asking_for(check, &name);
+        }
+        self
+    }
+}
+
+fn host_for(name: &DomainName) -> String {
+    name.as_str().replacen('*', ANY_LABEL, 1)
 }
 
 /// Why a service cannot run at those of its sites that are host names. None if it can.

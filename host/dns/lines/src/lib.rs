@@ -13,6 +13,7 @@
 //! * `compose`: the desired record sets of a zone, from the operator's records and the owners of lines.
 //!   `fit`: how they change with what the zone holds.
 //! * `host`: sites that are host names. `cnames`: which of their lines get a CNAME.
+//! * `wildcards`: the names that records below them would take from a wildcard service.
 
 #![forbid(unsafe_code)]
 
@@ -41,6 +42,7 @@ mod state;
 pub mod targets;
 mod unserved;
 pub mod uplinks;
+mod wildcards;
 
 pub use assign::{
     Offer, OfferedSite, Shares, assign, assign_with, in_order, offers, service_lines,
@@ -54,7 +56,7 @@ pub use figures::{Amount, Figure, FigureReport, Figures};
 pub use fit::{ZoneContext, fit};
 pub use follow::{FollowedCluster, MasterSites};
 pub use health::{Health, HealthView};
-pub use host::{SiteHost, host_conflict};
+pub use host::{SiteHost, host_conflict, names_no_host};
 pub use line_history::{LineHistory, LineOutage, Reachability};
 pub use observed::{LineVerdicts, checks_at};
 pub use owners::{Move, Owner, Owners, line_news, moves};
@@ -68,3 +70,4 @@ pub use site::{Addresses, Detected, Intent, STANDARD_PRIORITY, Site, SiteAddress
 pub use site_health::SiteHealth;
 pub use state::SiteState;
 pub use unserved::why_unserved;
+pub use wildcards::{spare_unmanaged_names, wildcard_cnames, wildcards_above};

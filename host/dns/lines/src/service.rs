@@ -263,6 +263,7 @@ impl Service {
     pub fn check(&self) -> Result<(), InvalidField> {
         let fail = |at: &str, sentence: &str| Err(InvalidField::new(at, sentence));
         self.domain()
+            .and_then(|it| DomainName::parse_plain(it.as_str()))
             .map_err(|sentence| InvalidField::new("record", sentence))?;
         if self.types.is_empty() {
             return fail("types", "is empty; name A, AAAA or both");

@@ -68,12 +68,23 @@ pub enum ConnectError {
     },
 }
 
+/// Returns the exchanges so far, without secrets; none if they are not all there.
+pub type Recorder = Box<dyn FnOnce() -> Option<serde_json::Value> + Send>;
+
 /// Connects bindings, through the installed plugins or through twins in tests.
 #[async_trait]
 pub trait Providers: Send + Sync {
     /// Checks the binding against what the plugin declares (credentials, settings schema, hosts)
     /// and connects it.
     fn connect(&self, binding: UnsealedBinding) -> Result<Arc<dyn DnsProvider>, ConnectError>;
+
+    /// The same, for a test whose HTTP exchanges are kept.
+    fn connect_recorded(
+        &self,
+        binding: UnsealedBinding,
+    ) -> Result<(Arc<dyn DnsProvider>, Recorder), ConnectError> {
+        Ok((self.connect(binding)?, Box::new(|| None)))
+    }
 
     /// Called before a new binding is connected. Waits a while for a plugin that is compiled on its first use.
     async fn prepare(&self, _plugin: &str) {}

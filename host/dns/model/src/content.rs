@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::net::Ipv6Addr;
 
-use portolan_rdata::{as_written, encode, flaw, is_made_by_servers, quote};
+use portolan_rdata::{as_written, encode, flaw, is_made_by_servers, plain_spaces, quote};
 
 use crate::invalid::InvalidValue;
 use crate::names::{RecordType, host_name};
@@ -38,6 +38,7 @@ pub fn canonical(rtype: &RecordType, text: &str) -> Result<String, InvalidValue>
     let bare = matches!(name, "TXT" | "SPF") && !text.trim_start().starts_with('"');
     let written = match bare {
         true => Cow::Owned(quote(text.as_bytes())),
+        false if portolan_rdata::is_known(name) => plain_spaces(text),
         false => Cow::Borrowed(text),
     };
     let mut content = portolan_rdata::canonical(name, &written, &target)?;

@@ -58,6 +58,15 @@ pub fn admissible(desired: &Desired, caps: &Caps) -> Result<(), InvalidValue> {
     Ok(())
 }
 
+/// Whether a set is as desired, apart from weights that leave every value a share.
+fn only_adds_weights(observed: &RecordData, desired: &RecordData) -> bool {
+    let mut unweighted = observed.clone();
+    for value in &mut unweighted.values {
+        value.weight.take_if(|weight| *weight > 0);
+    }
+    unweighted == *desired
+}
+
 /// Compares and decides. See the module's documentation for the rules.
 pub fn decide(input: PlanInput<'_>) -> Plan {
     let mut decision = Decision::new(input);
@@ -142,6 +151,20 @@ impl<'a> Decision<'a> {
             }
             Some(owned) if self.is_settling(owned) && !owned.shows(&observed.data) => {
                 self.leave_unchanged(key, Action::WAITING);
+            }
+            Some(owned)
+                if owned.shows(&target.data) && only_adds_weights(&observed.data, &target.data) =>
+            {
+                let reason = format!(
+                    "has weights at the provider that are not desired ({}); they stay until its values change, so give \
+                     its values or its sites these weights",
+                    observed.data
+                );
+                self.warnings.push(Refusal {
+                    key: key.clone(),
+                    reason,
+                });
+                self.leave_unchanged(key, "as wanted");
             }
             Some(owned) => {
                 let drift = owned.was_changed_outside(&observed.data);

@@ -43,6 +43,7 @@ mod record;
 pub mod single_records;
 pub mod suite;
 mod text_filter;
+mod whole_number;
 
 #[cfg(any(test, feature = "testing"))]
 pub mod fixtures;
@@ -50,7 +51,7 @@ pub mod fixtures;
 pub mod twin;
 
 pub use batches::{batches, held_deletes};
-pub use binding::{ConnectError, Providers, UnsealedAccess, UnsealedBinding};
+pub use binding::{ConnectError, Providers, Recorder, UnsealedAccess, UnsealedBinding};
 pub use content::canonical;
 pub use decide::{admissible, decide};
 pub use invalid::{InvalidField, InvalidValue};

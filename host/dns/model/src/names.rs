@@ -1,18 +1,20 @@
 //! The basic types of DNS, parsed at the edge and trusted inside: zones, names, types, lines, TTLs.
 //!
 //! Every name is absolute, in lower case and A-label form, without the trailing dot, which is how
-//! the plugins' contract writes names too.
+//! the plugins' contract writes names too. DNS allows any octet in a label. One that a host name cannot have is written
+//! as `\DDD`, a dot too, so a name can always be split at its dots.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 
 use arcstr::{ArcStr, literal};
-use portolan_rdata::one_name;
+use portolan_rdata::{name as wire, narrow, one_name};
 use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::whole_number::WholeNumber;
 use crate::{Family, InvalidValue};
 
 /// RFC 1035 §3.1: 255 octets on the wire are 253 characters without the trailing dot.
@@ -134,6 +136,31 @@ checked_text! {
 }
 
 impl DomainName {
+    /// Reads a name as zone files have it, where few characters need an escape.
+    pub fn from_zone_file(text: &str) -> Result<Self, InvalidValue> {
+        let any = |error| escaped_name(text).map(|it| Self(it.into())).ok_or(error);
+        Self::parse(text).or_else(any)
+    }
+
+    /// Reads a name that [is plain](Self::is_plain).
+    pub fn parse_plain(text: &str) -> Result<Self, InvalidValue> {
+        Ok(Self(plain_name(text)?.into()))
+    }
+
+    /// Whether its labels are those of host names, services (`_sip`), classless reverse zones or wildcards. Plugins and
+    /// releases up to 0.2.0 know no others.
+    pub fn is_plain(&self) -> bool {
+        let mut labels = self.0.split('.').enumerate();
+        labels.all(|(position, label)| check_label(label, position == 0).is_ok())
+    }
+
+    /// The names above this one that are below the zone's own, the nearest first.
+    pub fn ancestors_in(&self, zone: &ZoneName) -> impl Iterator<Item = Self> {
+        let above = self.0.match_indices('.').map(|(at, _)| &self.0[at + 1..]);
+        let above = above.take_while(|it| it.len() > zone.0.len());
+        above.map(|it| Self(it.into()))
+    }
+
     /// Reads a name as a person writes it in a zone: `@` is the apex; a name that ends in a dot or
     /// in the zone's name is absolute; any other is relative to the zone.
     pub fn in_zone(text: &str, zone: &ZoneName) -> Result<Self, InvalidValue> {
@@ -218,6 +245,7 @@ impl LineCode {
 
     /// Reads a code as a person may write it: the common ones in any case, or by their Chinese names.
     pub fn meant_by(word: &str) -> Result<Self, InvalidValue> {
+        let word = &*narrow(word);
         let mut known = KNOWN_LINES.iter();
         let known =
             known.find(|(code, names)| code.eq_ignore_ascii_case(word) || names.contains(&word));
@@ -281,7 +309,7 @@ impl SetId {
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
-#[serde(try_from = "i64", into = "u32")]
+#[serde(try_from = "WholeNumber", into = "u32")]
 pub struct Ttl(u32);
 
 impl Ttl {
@@ -309,6 +337,13 @@ impl TryFrom<i64> for Ttl {
     }
 }
 
+impl TryFrom<WholeNumber> for Ttl {
+    type Error = InvalidValue;
+    fn try_from(WholeNumber(seconds): WholeNumber) -> Result<Self, InvalidValue> {
+        Self::new(seconds)
+    }
+}
+
 impl From<Ttl> for u32 {
     fn from(ttl: Ttl) -> u32 {
         ttl.0
@@ -330,14 +365,51 @@ pub(crate) fn host_name(text: &str) -> Result<String, String> {
 }
 
 fn zone_name(text: &str) -> Result<String, String> {
-    let name = domain_name(text)?;
+    let name = plain_name(text)?;
     if name.starts_with('*') {
         return Err(format!("`{text}` is a wildcard, not a zone"));
     }
     Ok(name)
 }
 
+/// A character that is likely a mistake, such as a space or a comma, needs an escape.
 fn domain_name(text: &str) -> Result<String, String> {
+    plain_name(text).or_else(|error| {
+        let labels = text.strip_prefix("*.").unwrap_or(text).as_bytes();
+        let is_meant = |at: usize| {
+            let is_escaped = at > 0 && labels[at - 1] == b'\\';
+            is_escaped
+                || is_plain(labels[at])
+                || labels[at].is_ascii_uppercase()
+                || b".\\+=~".contains(&labels[at])
+        };
+        let is_meant = (0..labels.len()).all(is_meant);
+        escaped_name(text).filter(|_| is_meant).ok_or(error)
+    })
+}
+
+/// `_` is for service labels, `/` for classless reverse zones (RFC 2317).
+fn is_plain(octet: u8) -> bool {
+    octet.is_ascii_lowercase() || octet.is_ascii_digit() || b"-_/".contains(&octet)
+}
+
+/// Any name that is legal in DNS, apart from the root.
+fn escaped_name(text: &str) -> Option<String> {
+    let (encoded, mut labels) = (wire::encode(text)?, Vec::new());
+    for label in wire::labels(&encoded) {
+        let written = label.iter().map(|octet| match is_plain(*octet) {
+            true => char::from(*octet).to_string(),
+            false => format!("\\{octet:03}"),
+        });
+        labels.push(match label {
+            b"*" if labels.is_empty() => "*".to_owned(),
+            _ => written.collect(),
+        });
+    }
+    (!labels.is_empty()).then(|| labels.join("."))
+}
+
+fn plain_name(text: &str) -> Result<String, String> {
     let bare = text.strip_suffix('.').unwrap_or(text);
     if bare.is_empty() {
         return Err("a name is empty; write `@` for the zone's own name".to_owned());
@@ -372,9 +444,10 @@ fn check_label(label: &str, leftmost: bool) -> Result<(), String> {
     if label == "*" && leftmost {
         return Ok(());
     }
-    // `_` for service labels, `/` for classless reverse zones (RFC 2317).
-    let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_/".contains(c);
-    if let Some(wrong) = label.chars().find(|c| !allowed(*c)) {
+    if let Some(wrong) = label
+        .chars()
+        .find(|c| !u8::try_from(*c).is_ok_and(is_plain))
+    {
         return Err(match wrong {
             '*' => "`*` can only be the whole leftmost label".to_owned(),
             _ => format!("the label `{label}` holds the character {wrong:?}"),
@@ -387,7 +460,7 @@ fn check_label(label: &str, leftmost: bool) -> Result<(), String> {
 }
 
 fn record_type(text: &str) -> Result<String, String> {
-    let upper = text.to_ascii_uppercase();
+    let upper = narrow(text).to_ascii_uppercase();
     let allowed = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_' || c == '-';
     if upper.is_empty() || upper.len() > MAX_TYPE || !upper.chars().all(allowed) {
         return Err(format!(
@@ -481,6 +554,8 @@ mod tests {
             ("*", "*.example.com"),
             ("_acme-challenge.www", "_acme-challenge.www.example.com"),
             ("bücher", "xn--bcher-kva.example.com"),
+            // Legal in DNS, although it is no host name.
+            ("-a", "-a.example.com"),
             ("notexample.com", "notexample.com.example.com"),
         ];
         for (written, absolute) in cases {
@@ -501,7 +576,6 @@ mod tests {
             (".a", "empty"),
             ("a b", "character ' '"),
             ("a.*.b", "leftmost"),
-            ("-a", "hyphen"),
             ("www.example.org.", "not within the zone"),
             (long.as_str(), "longer than 63"),
         ];

@@ -28,8 +28,15 @@ pub async fn normalize(
         })
         .map(Desired::to_set)
         .collect();
+    let (sets, unusual): (Vec<_>, Vec<_>) = sets
+        .into_iter()
+        .partition(|set| provider.holds(&set.key.name));
+    let unusual = unusual.into_iter().map(|set| {
+        let reason = "only the provider `local` holds a name with such characters";
+        (set.key, Err(ProviderError::Unsupported(reason.to_owned())))
+    });
     if sets.is_empty() {
-        return Ok(Normalized::new());
+        return Ok(unusual.collect());
     }
     let answers = provider.normalize(zone, &sets).await?;
     if answers.len() != sets.len() {
@@ -48,5 +55,5 @@ pub async fn normalize(
         });
         (set.key, answer)
     });
-    Ok(answers.collect())
+    Ok(answers.chain(unusual).collect())
 }

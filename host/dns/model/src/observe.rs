@@ -63,6 +63,9 @@ async fn read_pages(
 ) -> Result<Observation, ProviderError> {
     let broken = |what: String| Err(ProviderError::Transient(format!("{zone}: {what}")));
     let mut observation = Observation::default();
+    if name.is_some_and(|name| !provider.holds(name)) {
+        return Ok(observation);
+    }
     let mut page_count = PageCount::default();
     let mut cursors = HashSet::new();
     let mut cursor: Option<String> = None;

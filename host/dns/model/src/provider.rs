@@ -200,6 +200,11 @@ pub trait DnsProvider: Send + Sync {
         true
     }
 
+    /// Whether it can have records at this name. The other methods take only such names.
+    fn holds(&self, name: &DomainName) -> bool {
+        !self.is_remote() || name.is_plain()
+    }
+
     /// Its own codes for nested lines. The other methods take only those.
     fn line_map(&self) -> LineMap {
         LineMap::default()

@@ -24,7 +24,8 @@ pub use self::weights::Weights;
 use crate::read_budget::ReadBudget;
 use crate::{
     Caps, Change, DnsProvider, DomainName, Features, Line, LineCode, Outcome, PerItem,
-    ProviderError, RecordData, RecordPage, RecordSet, RecordValue, Zone, ZoneName, ZonePage,
+    ProviderError, RecordData, RecordKey, RecordPage, RecordSet, RecordValue, Zone, ZoneName,
+    ZonePage,
 };
 
 /// The most values of a set. Each one is a request.
@@ -67,8 +68,19 @@ impl<S: RecordService> RecordSets<S> {
             None => ReadBudget::remote(),
             Some(_) => ReadBudget::remote().half(),
         };
-        let description = self.description().await?;
-        list(&self.service, description, zone, name, &mut budget).await
+        self.list_within(zone, name, &mut budget).await
+    }
+
+    async fn list_within(
+        &self,
+        zone: &ZoneName,
+        name: Option<&DomainName>,
+        budget: &mut ReadBudget,
+    ) -> Result<Listed, ProviderError> {
+        match list(&self.service, self.description().await?, zone, name, budget).await {
+            Err(error) => Err(self.explain_list(zone, error).await),
+            listed => listed,
+        }
     }
 
     /// The records at the names of these changes, and perhaps others.
@@ -82,9 +94,9 @@ impl<S: RecordService> RecordSets<S> {
             return self.list(zone, None).await;
         }
         let mut all = Listed::default();
-        let (description, mut budget) = (self.description().await?, ReadBudget::remote());
+        let mut budget = ReadBudget::remote();
         for name in names {
-            let listed = list(&self.service, description, zone, Some(name), &mut budget).await?;
+            let listed = self.list_within(zone, Some(name), &mut budget).await?;
             all.records.extend(listed.records);
         }
         Ok(all)
@@ -119,16 +131,11 @@ impl<S: RecordService> RecordSets<S> {
         for (done, step) in steps.iter().enumerate() {
             match self.service.write(zone, step).await {
                 Ok(()) => {}
-                // Somebody has just deleted the record, unless the plugin asks for a wrong path.
-                Err(error @ ProviderError::NotFound(_)) if done == 0 => {
-                    let mut listed = self.list(zone, Some(&change.key.name)).await?;
-                    let is_same = listed.records.remove(&change.key).unwrap_or_default() == records;
-                    return if is_same {
-                        Err(error)
-                    } else {
-                        Ok(Outcome::Stale)
-                    };
-                }
+                Err(
+                    error @ (ProviderError::NotFound(_)
+                    | ProviderError::Invalid(_)
+                    | ProviderError::Conflict(_)),
+                ) if done == 0 => return self.explain(zone, change, records, error).await,
                 // "Transient" would promise that nothing was changed.
                 Err(ProviderError::Transient(text)) if done > 0 => {
                     let text = format!("after {done} of {} steps: {text}", steps.len());
@@ -138,6 +145,46 @@ impl<S: RecordService> RecordSets<S> {
             }
         }
         Ok(Outcome::Applied)
+    }
+
+    /// Reads the name again to find out what a refusal of a change's first step means. Many services have one error for
+    /// a duplicate, a record that is gone, a clash with a CNAME and bad input.
+    async fn explain(
+        &self,
+        zone: &ZoneName,
+        Change { key, after, .. }: &Change,
+        records: &[Record],
+        error: ProviderError,
+    ) -> Result<Outcome, ProviderError> {
+        let Ok(mut listed) = self.list(zone, Some(&key.name)).await else {
+            return Err(error);
+        };
+        if listed.records.remove(key).unwrap_or_default() != records {
+            return Ok(Outcome::Stale);
+        }
+        let clashes = |other: &&RecordKey| {
+            other.name == key.name && other.rtype.is("CNAME") != key.rtype.is("CNAME")
+        };
+        let is_new = records.is_empty() && after.is_some();
+        match (listed.records.keys().find(clashes), error) {
+            (Some(other), ProviderError::Invalid(text)) if is_new => Err(ProviderError::Conflict(
+                format!("{key} cannot stand beside {other}: {text}"),
+            )),
+            (_, error) => Err(error),
+        }
+    }
+
+    /// Likewise for a refusal of a list: the account may lack the zone.
+    async fn explain_list(&self, zone: &ZoneName, error: ProviderError) -> ProviderError {
+        let ProviderError::Invalid(text) = &error else {
+            return error;
+        };
+        match self.service.zones().await {
+            Ok(zones) if !zones.is_empty() && !zones.contains(zone) => {
+                ProviderError::NotFound(format!("the account has no zone {zone}: {text}"))
+            }
+            _ => error,
+        }
     }
 }
 

@@ -16,7 +16,7 @@ use crate::record::{RecordData, RecordKey, RecordSet, RecordValue};
 
 #[cfg(any(test, feature = "testing"))]
 pub use self::bench::Bench;
-pub use self::live::run_live;
+pub use self::live::{Place, SUBTREE, run_live};
 
 /// The longest wait for a write to show. A service can need longer until it shows everywhere, but a
 /// stand-in, or a server on this host, shows it at once.
@@ -87,6 +87,9 @@ struct Suite<'a> {
     caps: Caps,
     /// The longest wait for a write to show.
     settles: Duration,
+    place: Place,
+    /// Asked before each write.
+    is_stopped: &'a (dyn Fn() -> bool + Sync),
 }
 
 type Checked = Result<(), Broken>;
@@ -99,6 +102,8 @@ impl<'a> Suite<'a> {
             zone,
             caps: caps.map_err(|error| broken("describe", error))?,
             settles: SETTLES,
+            place: Place::Zone,
+            is_stopped: &|| false,
         })
     }
 
@@ -297,7 +302,7 @@ impl<'a> Suite<'a> {
 
     async fn deletes_what_is_asked(&self) -> Checked {
         const STEP: &str = "deletes what is asked";
-        let is_ours = |set: &RecordSet| set.key.name.as_str().starts_with("suite-");
+        let is_ours = |set: &RecordSet| self.is_own(&set.key.name);
         let all = self.observe(STEP).await?.sets.into_values();
         let mut existing: Vec<RecordSet> = all.filter(is_ours).rev().collect();
         // The line `default` is deleted last, because some providers insist on that.
@@ -326,7 +331,7 @@ impl<'a> Suite<'a> {
     fn key(&self, name: &str, rtype: &str, line: &str) -> Result<RecordKey, Broken> {
         let fail = |error| broken("names", error);
         Ok(RecordKey {
-            name: DomainName::in_zone(name, self.zone).map_err(fail)?,
+            name: DomainName::in_zone(&self.place.name(name), self.zone).map_err(fail)?,
             rtype: RecordType::parse(rtype).map_err(fail)?,
             line: LineCode::parse(line).map_err(fail)?,
             set_id: SetId::none(),
@@ -508,6 +513,7 @@ impl<'a> Suite<'a> {
         step: &'static str,
         changes: &[Change],
     ) -> Result<PerItem<Outcome>, Broken> {
+        ensure(step, !(self.is_stopped)(), || "it was stopped".to_owned())?;
         let results = self.provider.apply(self.zone, changes).await;
         tokio::time::sleep(self.caps.settle.min(self.settles)).await;
         results.map_err(|error| broken(step, error))

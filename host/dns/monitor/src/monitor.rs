@@ -1,24 +1,25 @@
 //! Probes all targets from this member, and answers the leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_health::{ProbeFailure, Probed, TargetState};
+use portolan_health::{Check, ProbeFailure, ProbeOutcome, Probed, TargetState};
 use portolan_lines::targets::{Target, TargetId};
 use portolan_steering_store::{SteeringOptions, SteeringSnapshot, SteeringStore};
 use portolan_types::now_ms;
 use tokio::sync::Notify;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use tokio_util::task::AbortOnDropHandle;
+use tokio_util::sync::CancellationToken;
 
 use crate::observations::OwnObservations;
 use crate::peers;
 use crate::polling::MemberViews;
 use crate::probes::Probes;
 use crate::reports::MemberReports;
-use crate::target_watch::TargetWatch;
+use crate::target_watch::{Failures, TargetWatch};
 use crate::vantage::Vantage;
 
 /// The question for what a member sees.
@@ -29,6 +30,16 @@ const TURNED: &str = "steering/turned";
 pub(crate) const OWN_LINE: &str = "steering/line";
 /// The question that every live member answers.
 const HERE: &str = "steering/here";
+
+/// The tasks that probe.
+#[derive(Default)]
+struct Watches {
+    tasks: JoinSet<()>,
+    /// What ends the task of each target. A probe under way still counts for its site.
+    ends: BTreeMap<TargetId, CancellationToken>,
+    /// By what is checked at which site, whether in IPv4, and how.
+    failures: HashMap<(String, bool, Check), Failures>,
+}
 
 /// Checks the health of sites and services from this member, and asks the others what they see.
 pub struct HealthMonitor {
@@ -111,7 +122,7 @@ impl HealthMonitor {
 
     /// Keeps a task for each target of the newest snapshot, which probes it at its own pace.
     async fn probe_all(self: &Arc<Self>) {
-        let mut tasks: BTreeMap<TargetId, AbortOnDropHandle<()>> = BTreeMap::new();
+        let mut watches = Watches::default();
         let mut snapshots = self.store.snapshots.subscribe();
         let mut seen = SteeringSnapshot::default();
         loop {
@@ -120,7 +131,7 @@ impl HealthMonitor {
                 if let Some(vantage) = &self.vantage {
                     vantage.follow(&snapshot, self.store.member.id());
                 }
-                self.start_and_end_tasks(snapshot.purposes(), &mut tasks);
+                self.start_and_end_tasks(snapshot.purposes(), &mut watches);
                 seen = (*snapshot).clone();
             }
             if snapshots.changed().await.is_err() {
@@ -132,32 +143,70 @@ impl HealthMonitor {
     fn start_and_end_tasks(
         self: &Arc<Self>,
         targets: BTreeMap<TargetId, (Target, Vec<String>)>,
-        tasks: &mut BTreeMap<TargetId, AbortOnDropHandle<()>>,
+        watches: &mut Watches,
     ) {
-        tasks.retain(|id, _| {
+        watches.ends.retain(|id, end| {
             let stays = targets.contains_key(id);
             if !stays {
+                end.cancel();
                 self.observations.forget(id);
             }
             stays
         });
-        for (id, (target, _)) in targets {
-            tasks.entry(id.clone()).or_insert_with(|| {
-                let probing = Arc::clone(self).keep_probing(id, target);
-                AbortOnDropHandle::new(tokio::spawn(probing))
+        while watches.tasks.try_join_next().is_some() {}
+        let before = std::mem::take(&mut watches.failures);
+        for (id, (target, mut purposes)) in targets {
+            let failures = match &target {
+                Target::Server { address, check } => {
+                    let site = (
+                        purposes.swap_remove(0),
+                        address.is_ipv4(),
+                        Check::clone(check),
+                    );
+                    let known = before.get(&site).cloned().unwrap_or_default();
+                    watches.failures.entry(site).or_insert(known).clone()
+                }
+                Target::Member(_) => Failures::default(),
+            };
+            watches.ends.entry(id.clone()).or_insert_with(|| {
+                let end = CancellationToken::new();
+                watches.tasks.spawn(Arc::clone(self).keep_probing(
+                    id,
+                    target,
+                    failures,
+                    end.clone(),
+                ));
+                end
             });
         }
     }
 
-    async fn keep_probing(self: Arc<Self>, id: TargetId, target: Target) {
+    async fn keep_probing(
+        self: Arc<Self>,
+        id: TargetId,
+        target: Target,
+        of_site: Failures,
+        end: CancellationToken,
+    ) {
         let mut watch = TargetWatch::new(&id, &target, now_ms());
         let vantage = self.vantage.as_ref();
+        if let Some(inherited) = watch.inherit(&of_site, now_ms()) {
+            self.observations.set(&id, inherited);
+        }
         loop {
-            let due_ms = watch.due_ms(rand::random());
-            sleep(Duration::from_millis(due_ms.saturating_sub(now_ms()))).await;
+            let pause =
+                Duration::from_millis(watch.due_ms(rand::random()).saturating_sub(now_ms()));
+            if end.run_until_cancelled(sleep(pause)).await.is_none() {
+                return;
+            }
             let result = self.probe(&target, watch.begin(vantage)).await;
-            let observation = watch.record(&result, vantage, now_ms(), Instant::now());
-            self.observations.set(&id, observation);
+            of_site.record(ProbeOutcome::from(&result));
+            if !end.is_cancelled() {
+                self.observations.set(
+                    &id,
+                    watch.record(&result, vantage, now_ms(), Instant::now()),
+                );
+            }
         }
     }
 

@@ -1,5 +1,8 @@
 //! Turns one member's probes of one target into its observations. Pure: times and randomness are arguments.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
 use portolan_health::{
     Elsewhere, LineTally, LineVote, Pace, ProbeFailure, ProbeOutcome, Probed, Tally, TargetState,
 };
@@ -8,6 +11,25 @@ use tokio::time::Instant;
 
 use crate::observations::TargetObservation;
 use crate::vantage::Vantage;
+
+/// The failures in a row of one check at all addresses of one site and family. It outlasts the addresses, so a site whose
+/// addresses change faster than they fail is found down all the same.
+#[derive(Clone, Default)]
+pub(crate) struct Failures(Arc<AtomicU32>);
+
+impl Failures {
+    pub(crate) fn record(&self, outcome: ProbeOutcome) {
+        match outcome {
+            ProbeOutcome::Success => self.0.store(0, Relaxed),
+            ProbeOutcome::Failure => drop(self.0.fetch_add(1, Relaxed)),
+            ProbeOutcome::Inability => {}
+        }
+    }
+
+    fn are_enough(&self, pace: &Pace) -> bool {
+        self.0.load(Relaxed) >= pace.down_after.max(1)
+    }
+}
 
 pub(crate) struct TargetWatch<'a> {
     pub(crate) id: &'a TargetId,
@@ -31,6 +53,21 @@ impl<'a> TargetWatch<'a> {
             last_up_ms: 0,
             elsewhere: None,
         }
+    }
+
+    /// What is to be reported of a new address before its first probe: down, if its site is.
+    pub(crate) fn inherit(&mut self, of_site: &Failures, now_ms: u64) -> Option<TargetObservation> {
+        of_site.are_enough(&self.pace).then(|| {
+            self.tally.presume_down(now_ms);
+            TargetObservation {
+                state: self.tally.state(),
+                since_ms: now_ms,
+                last_up_ms: 0,
+                reason: "the site's other addresses have failed".to_owned(),
+                vote: None,
+                latency_ms: None,
+            }
+        })
     }
 
     /// When the next probe is due.

@@ -1,8 +1,10 @@
 //! Decides the answer to a question. Pure: it depends only on the catalog and the client's line.
 
 use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::rdata::CNAME;
 use hickory_proto::rr::{LowerName, Name, RData, Record, RecordType};
 use portolan_dns::LineCode;
+use portolan_rdata::name::labels;
 
 use crate::catalog::Catalog;
 use crate::node::Node;
@@ -155,26 +157,91 @@ impl Search<'_> {
                 self.comes_from(&at);
                 self.referral(&at, &node)
             }
+            Found::Redirected(at, node) => {
+                self.comes_from(&at);
+                self.redirect(owner, &at, &node)
+            }
         }
     }
 
     /// Answers with the zone's own SOA, NS or keys. ANY returns the SOA: one record set is enough (RFC
     /// 8482 §4.1).
     fn apex_itself(&mut self, owner: &Name) -> bool {
-        let signed = self.zone.signed.as_ref();
-        let keys = signed.and_then(|it| it.records(self.question.rtype));
-        let datas = match (self.question.rtype, &keys) {
-            (RecordType::SOA | RecordType::ANY, _) => std::slice::from_ref(&self.apex.soa),
-            (RecordType::NS, _) => self.apex.ns.as_slice(),
-            (_, Some(keys)) => keys.as_slice(),
-            (_, None) => return false,
+        let (apex, rtype) = (self.apex, self.question.rtype);
+        let (ttl, datas) = match rtype {
+            RecordType::SOA | RecordType::ANY => (apex.ttl, vec![apex.soa.clone()]),
+            RecordType::NS => (
+                apex.ns_ttl,
+                apex.ns
+                    .iter()
+                    .filter(|it| self.can_be_found(it))
+                    .cloned()
+                    .collect(),
+            ),
+            _ => match self
+                .zone
+                .signed
+                .as_ref()
+                .and_then(|it| it.records(rtype, self.zone.node(&apex.origin).as_ref()))
+            {
+                Some(keys) => (apex.ttl, keys),
+                None => return false,
+            },
         };
         if datas.is_empty() {
             self.negative(ResponseCode::NoError, Kind::NoData);
         }
-        let record = |data: &RData| Record::from_rdata(owner.clone(), self.apex.ttl, data.clone());
-        self.answer.answers.extend(datas.iter().map(record));
+        let record = |data| Record::from_rdata(owner.clone(), ttl, data);
+        self.answer.answers.extend(datas.into_iter().map(record));
         true
+    }
+
+    /// Whether a name server has an address, as far as this zone decides that. Resolvers prefer the zone's NS records to
+    /// those of its parent, and some give up if they lead nowhere. Without any, they stay with the parent's.
+    fn can_be_found(&self, server: &RData) -> bool {
+        let RData::NS(host) = server else { return true };
+        let host = LowerName::new(&host.0);
+        !self.is_in_this_zone(&host)
+            || match self.zone.find(self.apex, &host, RecordType::A) {
+                Found::Node(node) | Found::Wildcard(_, node) => {
+                    [RecordType::A, RecordType::AAAA, RecordType::CNAME]
+                        .into_iter()
+                        .any(|it| node.has(it))
+                }
+                Found::Empty | Found::Missing => false,
+                Found::Cut(..) | Found::Redirected(..) => true,
+            }
+    }
+
+    /// Adds the DNAME at `at`, and the CNAME that follows from it for `owner` (RFC 6672 §3.2).
+    fn redirect(&mut self, owner: &Name, at: &LowerName, node: &Node) -> Step {
+        let view = node.get(self.question.line, RecordType::DNAME);
+        let Some(dname) = view.and_then(|it| it.all(at).pop()) else {
+            return Step::Done;
+        };
+        let RData::Unknown { rdata, .. } = &dname.data else {
+            return Step::Done;
+        };
+        let below = owner.iter().take(owner.iter().count() - at.iter().count());
+        let (target, ttl) = (
+            Name::from_labels(below.chain(labels(&rdata.anything))),
+            dname.ttl,
+        );
+        if !self.answer.answers.contains(&dname) {
+            self.answer.answers.push(dname);
+        }
+        let Ok(target) = target else {
+            self.answer.rcode = ResponseCode::YXDomain;
+            return Step::Done;
+        };
+        let alias = RData::CNAME(CNAME(target.clone()));
+        self.answer
+            .answers
+            .push(Record::from_rdata(owner.clone(), ttl, alias));
+        match self.question.rtype {
+            RecordType::CNAME => Step::Done,
+            _ => Step::Follow(target),
+        }
     }
 
     fn node(&mut self, owner: &Name, node: &Node) -> Step {

@@ -77,9 +77,11 @@ pub(crate) fn decide(
 }
 
 /// Whether two record sets of a name exclude each other: one is a CNAME and they are on the same
-/// line. A delegation counts for all lines.
+/// line. A delegation and a DNAME count for all lines.
 pub(crate) fn clash(one: &RecordKey, other: &RecordKey) -> bool {
-    let cuts = one.rtype.is("NS") || other.rtype.is("NS");
+    let cuts = [one, other]
+        .iter()
+        .any(|it| it.rtype.is("NS") || it.rtype.is("DNAME"));
     one != other
         && (one.line == other.line || cuts)
         && (one.rtype.is("CNAME") || other.rtype.is("CNAME"))
@@ -113,9 +115,12 @@ fn check_key(zone: &ZoneName, key: &RecordKey) -> Result<(), ProviderError> {
     }
     let at_apex = key.name.is_apex(zone);
     let reason = match key.rtype.as_str() {
-        "NS" if at_apex => "the zone's own name servers are the binding's `settings.ns`",
         "NS" if !key.line.is_default() => "a delegation is the same on all lines; use `default`",
         "NS" if key.name.as_str().starts_with('*') => "a wildcard cannot be delegated",
+        "DNAME" | "DNSKEY" if !key.line.is_default() || !key.set_id.is_none() => {
+            "is the same for all clients; use the line `default`, and no set id"
+        }
+        "DNAME" if key.name.as_str().starts_with('*') => "a wildcard cannot have a DNAME",
         "CNAME" if at_apex => "the zone's own name cannot be a CNAME: it has an SOA",
         _ => return Ok(()),
     };
@@ -127,7 +132,7 @@ fn check_values(set: &RecordSet) -> Result<(), String> {
     if values.is_empty() {
         return Err("has no values".to_owned());
     }
-    let most = if set.key.rtype.is("CNAME") {
+    let most = if set.key.rtype.is("CNAME") || set.key.rtype.is("DNAME") {
         1
     } else {
         MAX_VALUES as usize

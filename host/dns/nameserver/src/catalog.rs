@@ -1,12 +1,13 @@
 //! All zones in memory: one immutable catalog per version of the store.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use hickory_proto::rr::{LowerName, RecordType};
-use imbl::HashMap;
+use imbl::{HashMap, OrdMap};
 use portolan_consensus::documents::{DocumentError, decode};
 use portolan_consensus::{Key, Record};
-use portolan_dns::ZoneName;
+use portolan_dns::{ZoneName, from_key_part};
 use portolan_dnssec::ZoneKeys;
 
 use crate::documents::{self, SetDocument, ZoneDocument};
@@ -19,6 +20,8 @@ use crate::zone::{Apex, Zone};
 #[derive(Clone, Default)]
 pub(crate) struct Catalog {
     zones: HashMap<LowerName, Zone>,
+    /// Why documents are not served, by their keys.
+    unusable: OrdMap<Key, String>,
 }
 
 /// Why a document in the store is not served.
@@ -46,6 +49,26 @@ impl Catalog {
     /// Applies the current state of one document; none if it was deleted. A document that cannot be
     /// used changes nothing, and the previous version is still served.
     pub(crate) fn take(&mut self, key: &Key, record: Option<&Record>) -> Result<(), Unusable> {
+        let taken = self.try_take(key, record);
+        match &taken {
+            Err(why) if record.is_some() => self.unusable.insert(key.clone(), why.to_string()),
+            _ => self.unusable.remove(key),
+        };
+        taken
+    }
+
+    /// Why some documents are not served, each after the name of its zone.
+    pub(crate) fn faults(&self) -> impl Iterator<Item = (Cow<'_, str>, &str)> {
+        let faults = self.unusable.iter();
+        faults.map(|(key, why)| {
+            (
+                from_key_part(key.split('/').nth(1).unwrap_or(key)),
+                why.as_str(),
+            )
+        })
+    }
+
+    fn try_take(&mut self, key: &Key, record: Option<&Record>) -> Result<(), Unusable> {
         let unusable = |reason| Unusable::Content {
             key: key.to_string(),
             reason,
@@ -80,7 +103,7 @@ impl Catalog {
         let apex = document.map(|document| Apex::new(zone, &document));
         let apex = apex.transpose()?;
         self.change(zone, |zone| {
-            zone.apex = apex.map(Into::into);
+            zone.configure(apex);
             Ok(())
         })
     }

@@ -11,7 +11,7 @@
 //!   of that. `file_lines`: the lines of all members.
 //! * `answer` → `respond` → `serve`: from the question to the packet (the first two pure).
 //! * `usual` → `prepared`: the short way for most queries over UDP. `rotation`: the order of addresses.
-//! * `nameserver`: the sockets and tasks; `shared`: the state that they share.
+//! * `listen`: the sockets. `nameserver`: the tasks; `shared`: the state that they share.
 //! * `signing`: DNSSEC. `cookie`: DNS cookies. `server_keys`: the secrets of both.
 //! * `limiter`: response rate limiting. `transfer`, `notify`: support for secondaries.
 //! * `transfer_keys`: the keys of secondaries. `tsig`: requests that are signed with them.
@@ -33,6 +33,7 @@ mod limiter;
 mod lines;
 mod lines_file;
 mod lines_view;
+mod listen;
 mod local;
 mod meter;
 mod name_key;
@@ -59,6 +60,7 @@ mod zone;
 
 pub use error::StartError;
 pub use lines_view::{LinesReport, LinesView};
+pub use listen::Listen;
 pub use local::{delete_zone, served_zones};
 pub use nameserver::Nameserver;
 pub use options::{Options, Paths, RateOptions};

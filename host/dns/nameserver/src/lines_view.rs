@@ -46,6 +46,15 @@ impl LinesView {
         self.0.lines.matches(address)
     }
 
+    /// The zones that are not served as they are stored, each with one reason.
+    pub fn unserved(&self) -> BTreeMap<String, String> {
+        let catalog = Arc::clone(&self.0.catalogs.borrow());
+        catalog
+            .faults()
+            .map(|(zone, why)| (zone.into_owned(), why.to_owned()))
+            .collect()
+    }
+
     /// What is wrong now.
     pub fn report(&self) -> LinesReport {
         let catalog = Arc::clone(&self.0.catalogs.borrow());

@@ -3,24 +3,21 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use portolan_consensus::Member;
 use portolan_types::Revision;
 use prometheus::Registry;
-use tokio::net::{TcpListener, UdpSocket};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::follow::{self, Catalogs};
 use crate::limiter::Limiter;
 use crate::lines_file::LinesFiles;
+use crate::listen::Sockets;
 use crate::meter::Meter;
 use crate::server_keys::KeySource;
 use crate::shared::Shared;
 use crate::{LinesView, Options, StartError, TransferKeys, notify, serve};
-
-/// How many ports to try for one that is free for both UDP and TCP.
-const PORTS_TRIED: usize = 16;
 
 /// The embedded authoritative DNS server. It answers from memory, so a member keeps answering with
 /// the data that it has while the group has no leader.
@@ -29,9 +26,7 @@ pub struct Nameserver {
     member: Member,
     /// The store's revision in the first catalog.
     revision: Revision,
-    udp: UdpSocket,
-    tcp: TcpListener,
-    address: SocketAddr,
+    sockets: Sockets,
 }
 
 impl Nameserver {
@@ -44,14 +39,14 @@ impl Nameserver {
     ) -> Result<Option<Self>, StartError> {
         options.check().map_err(StartError::Options)?;
         let sources = options.lines_files().map_err(StartError::Options)?;
-        let Some(listen) = options.listen else {
+        let Some(listen) = &options.listen else {
             return Ok(None);
         };
         let lines = Arc::new(LinesFiles::open(sources, options.data.as_deref()));
         let meter = Meter::new(registry)?;
         let (catalog, revision) = follow::read(&member).await?;
         meter.serves(&catalog);
-        let (udp, tcp, address) = bind(listen).await?;
+        let sockets = listen.bind()?;
         let shared = Arc::new(Shared {
             limiter: Limiter::new(options.rate.clone()),
             catalogs: Catalogs::new(Arc::new(catalog)),
@@ -66,15 +61,13 @@ impl Nameserver {
             shared,
             member,
             revision,
-            udp,
-            tcp,
-            address,
+            sockets,
         }))
     }
 
-    /// The address that the server listens on.
+    /// The first address that the server listens on.
     pub fn address(&self) -> SocketAddr {
-        self.address
+        self.sockets.addresses[0]
     }
 
     /// The lines of clients, and what is wrong with their files.
@@ -94,12 +87,25 @@ impl Nameserver {
     }
 
     async fn serve(self, shutdown: CancellationToken) {
-        tracing::info!(address = %self.address, "dns server listens");
-        let shared = &self.shared;
+        let (
+            shared,
+            Sockets {
+                addresses,
+                udp,
+                tcp,
+            },
+        ) = (&self.shared, self.sockets);
+        for address in &addresses {
+            tracing::info!(%address, "dns server listens");
+        }
         tokio::join!(
             shutdown.run_until_cancelled(shared.keys.await_cluster_key(&self.member)),
-            serve::udp::serve(Arc::clone(shared), self.udp, &shutdown),
-            serve::tcp::serve(Arc::clone(shared), self.tcp, &shutdown),
+            join_all(udp.into_iter().map(|it| serve::udp::serve(
+                Arc::clone(shared),
+                it,
+                &shutdown
+            ))),
+            serve::tcp::serve(Arc::clone(shared), tcp, &shutdown),
             shared.lines.follow(&shutdown),
             follow::follow(
                 &self.member,
@@ -108,29 +114,7 @@ impl Nameserver {
                 self.revision,
                 &shutdown
             ),
-            notify::run(shared, &self.member, self.address.ip(), &shutdown),
+            notify::run(shared, &self.member, &addresses, &shutdown),
         );
-    }
-}
-
-/// Binds UDP and TCP to the same port.
-async fn bind(listen: SocketAddr) -> Result<(UdpSocket, TcpListener, SocketAddr), StartError> {
-    let mut attempt = 1;
-    loop {
-        let failed = |transport| {
-            move |source| StartError::Listen {
-                transport,
-                address: listen,
-                source,
-            }
-        };
-        let udp = UdpSocket::bind(listen).await.map_err(failed("UDP"))?;
-        let address = udp.local_addr().map_err(failed("UDP"))?;
-        match TcpListener::bind(address).await {
-            Ok(tcp) => return Ok((udp, tcp, address)),
-            // The port was free for UDP only.
-            Err(_) if listen.port() == 0 && attempt < PORTS_TRIED => attempt += 1,
-            Err(error) => return Err(failed("TCP")(error)),
-        }
     }
 }

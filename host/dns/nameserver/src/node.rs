@@ -85,9 +85,9 @@ impl Node {
         unpack(&self.0)
     }
 
-    pub(crate) fn is_cut(&self) -> bool {
-        self.types_on_all_lines()
-            .any(|rtype| rtype == RecordType::NS)
+    /// Whether it has this type on any line.
+    pub(crate) fn has(&self, rtype: RecordType) -> bool {
+        self.types_on_all_lines().any(|it| it == rtype)
     }
 
     /// The type of each record set, whatever its line.
@@ -169,10 +169,15 @@ pub(crate) struct View<'a> {
 }
 
 impl View<'_> {
-    /// The values as records of `owner`.
+    /// The values that a client may get, as records of `owner`.
     pub(crate) fn all(&self, owner: &Name) -> Vec<Record> {
         let mut records: Vec<Record> = Vec::with_capacity(self.values.len());
-        for record in self.values.iter().filter_map(|it| self.record(owner, it)) {
+        let is_weighted = self.is_weighted();
+        let served = self
+            .values
+            .iter()
+            .filter(|it| !is_weighted || it.weight.is_some_and(|it| it > 0));
+        for record in served.filter_map(|it| self.record(owner, it)) {
             if !records.iter().any(|other| other.data == record.data) {
                 records.push(record);
             }

@@ -57,7 +57,7 @@ struct SerialNotice {
 pub(crate) async fn run(
     shared: &Shared,
     member: &Member,
-    listen: IpAddr,
+    listen: &[SocketAddr],
     shutdown: &CancellationToken,
 ) {
     if shared.options.notify.is_empty() {
@@ -65,7 +65,15 @@ pub(crate) async fn run(
     }
     let work = |term: CancellationToken, worker: Worker| async move {
         let secondaries = shared.options.notify.iter();
-        let all = secondaries.map(|it| notify_secondary(shared, listen, *it, worker.part(it)));
+        let all = secondaries.map(|it| {
+            let of_family = listen.iter().find(|own| own.is_ipv4() == it.is_ipv4());
+            notify_secondary(
+                shared,
+                of_family.unwrap_or(&listen[0]).ip(),
+                *it,
+                worker.part(it),
+            )
+        });
         let all = join_all(all);
         // Only its parts have something to report.
         drop(worker);

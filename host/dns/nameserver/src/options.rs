@@ -8,16 +8,16 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::lines_file::Source;
+use crate::listen::Listen;
 use portolan_networks::line_code;
 
 /// The DNS server's options. Each number is a count or has its unit in its name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// The address for queries over UDP and TCP; if none, the server is off. Port 0 picks a free
-    /// port. On a host with several addresses, name one of them: with `0.0.0.0` or `[::]`, a
-    /// response may leave from a different address than the query was sent to.
-    pub listen: Option<SocketAddr>,
+    /// The addresses for queries over UDP and TCP; if none, the server is off. Port 0 picks a free
+    /// port.
+    pub listen: Option<Listen>,
     /// A text file that assigns networks to lines, with one `<line code> <network>` per line, such
     /// as `CT 203.0.113.0/24`. It is read again whenever it changes. Without a file every client is
     /// on the line `default`.

@@ -77,6 +77,16 @@ impl Providers for LocalProviders {
         Ok(Arc::new(local))
     }
 
+    fn connect_recorded(
+        &self,
+        binding: UnsealedBinding,
+    ) -> Result<(Arc<dyn DnsProvider>, portolan_dns::Recorder), ConnectError> {
+        match binding.plugin.as_str() {
+            PLUGIN => Ok((self.connect(binding)?, Box::new(|| None))),
+            _ => self.next.connect_recorded(binding),
+        }
+    }
+
     async fn prepare(&self, plugin: &str) {
         self.next.prepare(plugin).await;
     }

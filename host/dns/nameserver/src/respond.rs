@@ -299,6 +299,7 @@ fn bare(head: &Head, rcode: ResponseCode) -> Response {
 fn begin(request: &Message, transport: Transport) -> Reply {
     let mut message = Message::response(request.metadata.id, OpCode::Query);
     message.metadata.recursion_desired = request.metadata.recursion_desired;
+    message.metadata.checking_disabled = request.metadata.checking_disabled;
     message.queries.clone_from(&request.queries);
     let longest = match transport {
         Transport::Tcp => u16::MAX,

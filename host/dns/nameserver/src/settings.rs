@@ -3,19 +3,19 @@
 
 use std::collections::BTreeMap;
 
-use hickory_proto::rr::Name;
 use portolan_dns::{ConnectError, DomainName, LineCode, ZoneName};
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::documents::Authority;
 use crate::transfer_keys::KeySettings;
+use crate::wire;
 
 /// The settings. All have defaults. Times are in seconds.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Settings {
-    /// The zones' name servers, the primary first. A name without a dot is relative to the zone.
+    /// The name servers of zones without NS records of their own, the primary first. A name without a dot is relative to the zone.
     ns: Vec<String>,
     /// The contact for the zones: a mail address, or an RNAME as in the SOA.
     contact: Option<String>,
@@ -77,7 +77,8 @@ impl Settings {
         }
         for (index, server) in self.ns.iter().enumerate() {
             let at = format!("settings.ns[{index}]");
-            let name = DomainName::parse(server).map_err(|reason| wrong(at.clone(), reason.0))?;
+            let name =
+                DomainName::parse_plain(server).map_err(|reason| wrong(at.clone(), reason.0))?;
             if name.as_str().starts_with('*') {
                 return Err(wrong(at, format!("`{server}` is a wildcard, not a host")));
             }
@@ -109,7 +110,9 @@ impl Settings {
     pub(crate) fn authority(&self, zone: &ZoneName) -> Result<Authority, String> {
         let server = |written: &String| match written.contains('.') {
             true => DomainName::parse(written),
-            false => DomainName::parse(&format!("{written}.{zone}")),
+            // The longest zones have no room for a name below them.
+            false => DomainName::parse(&format!("{written}.{zone}"))
+                .or_else(|_| DomainName::parse(zone.as_str())),
         };
         let contact = match &self.contact {
             Some(contact) => rname(contact)?,
@@ -136,7 +139,7 @@ fn rname(contact: &str) -> Result<String, String> {
         }
         None => contact.trim_end_matches('.').to_owned(),
     };
-    match Name::from_ascii(format!("{spelled}.")) {
+    match wire::name(&spelled) {
         Ok(name) if name.iter().count() > 1 => Ok(spelled),
         _ => Err(format!(
             "`{contact}` is not a mail address; write `hostmaster@example.com`"

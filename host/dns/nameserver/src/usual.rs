@@ -18,6 +18,8 @@ const TRANSFERS: [[u8; 2]; 2] = [[0, 251], [0, 252]];
 /// The bits QR and OPCODE, and the bit RD, in a header's third byte.
 const NOT_A_QUERY: u8 = 0xf8;
 const RECURSION_DESIRED: u8 = 0x01;
+/// In the fourth byte. A response repeats it (RFC 4035 §3.1.6).
+const CHECKING_DISABLED: u8 = 0x10;
 const DNSSEC_OK: u8 = 0x80;
 const LONGEST_LABEL: u8 = 63;
 
@@ -104,6 +106,7 @@ impl<'a> Usual<'a> {
         let (header, rest) = response.split_first_chunk_mut::<HEADER>()?;
         header[..2].copy_from_slice(&self.header[..2]);
         header[2] |= self.header[2] & RECURSION_DESIRED;
+        header[3] |= self.header[3] & CHECKING_DISABLED;
         rest.get_mut(..self.name.len())?.copy_from_slice(self.name);
         let Some(opt) = &self.opt else {
             return Some(());

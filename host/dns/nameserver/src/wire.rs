@@ -4,32 +4,22 @@ use hickory_proto::rr::rdata::NULL;
 use hickory_proto::rr::{Name, RData, RecordType as WireType};
 use hickory_proto::serialize::binary::{BinDecoder, Restrict};
 use portolan_dns::RecordType;
-use portolan_rdata::{GENERIC, as_written, code, encode, types};
+use portolan_rdata::{GENERIC, as_written, code, encode, name, types};
 
-/// Types that need more than a lookup: a DNAME applies to all names below it, and the DNSKEY records
-/// of a signed zone are the server's own.
-const NOT_SERVED: [&str; 2] = ["DNAME", "DNSKEY"];
-
-/// The types that the server serves: all known types except those, and any type that has only a
-/// number.
+/// The types that the server serves: all known types, and any type that has only a number.
 pub(crate) fn record_types() -> impl Iterator<Item = &'static str> {
-    let known = types().filter(|name| !NOT_SERVED.contains(name));
-    known.chain([GENERIC])
+    types().chain([GENERIC])
 }
 
 /// The type on the wire, if the server serves it.
 pub(crate) fn wire_type(rtype: &RecordType) -> Option<WireType> {
-    let served = !NOT_SERVED.contains(&rtype.as_str());
-    let code = code(rtype.as_str()).filter(|_| served);
-    code.map(WireType::from)
+    code(rtype.as_str()).map(WireType::from)
 }
 
-/// Parses a name without the trailing dot and without escapes, as stored; `.` is the root.
+/// Parses a name as it is stored; `.` is the root.
 pub(crate) fn name(text: &str) -> Result<Name, String> {
-    if text == "." {
-        return Ok(Name::root());
-    }
-    Name::from_labels(text.split('.').map(str::as_bytes)).map_err(|error| error.to_string())
+    let encoded = name::encode(text).ok_or_else(|| format!("`{text}` is not a name"))?;
+    Name::from_labels(name::labels(&encoded)).map_err(|error| error.to_string())
 }
 
 /// Converts a content in canonical form ([`portolan_dns::canonical`]).
@@ -116,11 +106,11 @@ mod tests {
 
     #[test]
     fn what_the_server_does_not_serve_is_refused() {
-        for (rtype, content) in [("DNAME", "a.b"), ("ALIAS", "a.b"), ("URL", "a"), ("A", "a")] {
+        for (rtype, content) in [("ALIAS", "a.b"), ("URL", "a"), ("A", "a")] {
             let rtype = RecordType::parse(rtype).unwrap();
             assert!(rdata(&rtype, content).is_err(), "{rtype} {content}");
         }
         assert!(record_types().any(|name| name == "TLSA"));
-        assert!(record_types().all(|name| name != "DNAME"));
+        assert!(record_types().all(|name| name != "ALIAS"));
     }
 }

@@ -22,6 +22,8 @@ use crate::wire;
 pub(crate) struct Zone {
     /// None while only record sets of the zone have been read. The zone is not served then.
     pub(crate) apex: Option<Arc<Apex>>,
+    /// The same by the binding's settings alone.
+    configured: Option<Arc<Apex>>,
     /// Its keys, if it is signed.
     pub(crate) signed: Option<Arc<SignedZone>>,
     /// Each [`Node`] by its [`NameKey`], whose order puts the descendants of a name directly after it.
@@ -36,8 +38,12 @@ pub(crate) struct Apex {
     pub(crate) serial: Serial,
     pub(crate) soa: RData,
     pub(crate) ns: Vec<RData>,
-    /// The TTL of the SOA and NS records. Seconds.
+    /// The TTL of the NS records. Seconds.
+    pub(crate) ns_ttl: u32,
+    /// The TTL of the SOA and of the zone's keys. Seconds.
     pub(crate) ttl: u32,
+    /// Whether the zone's own name has a DNAME.
+    is_redirected: bool,
     /// How long negative answers are cached (RFC 2308 §5). Seconds.
     pub(crate) negative_ttl: u32,
 }
@@ -54,6 +60,8 @@ pub(crate) enum Found {
     Missing,
     /// The name is at or below this delegation.
     Cut(LowerName, Node),
+    /// The name is below this DNAME.
+    Redirected(LowerName, Node),
 }
 
 impl Apex {
@@ -67,8 +75,8 @@ impl Apex {
             .collect();
         let hosts = hosts?;
         let primary = hosts.first().cloned().ok_or("it has no name server")?;
-        let contact = Name::from_ascii(format!("{}.", authority.contact))
-            .map_err(|error| format!("its contact: {error}"))?;
+        // `hostmaster` does not fit before the longest zones.
+        let contact = wire::name(&authority.contact).or_else(|_| wire::name(zone.as_str()))?;
         // All of them are checked to be below 2³¹ when they are set.
         let seconds = |value: u32| i32::try_from(value).unwrap_or(i32::MAX);
         let soa = SOA::new(
@@ -85,9 +93,28 @@ impl Apex {
             serial: document.serial,
             soa: RData::SOA(soa),
             ns: hosts.into_iter().map(|host| RData::NS(NS(host))).collect(),
+            ns_ttl: authority.ttl,
             ttl: authority.ttl,
+            is_redirected: false,
             negative_ttl: authority.minimum.min(authority.ttl),
         })
+    }
+
+    /// The same with what the record sets at the zone's own name say. Their NS records replace those of the settings.
+    fn with(mut self, node: &Node) -> Self {
+        self.is_redirected = node.has(RecordType::DNAME);
+        let own = node.get(&LineCode::default_line(), RecordType::NS);
+        let own = own.map_or_else(Vec::new, |view| view.all(&self.origin));
+        if let (Some(first), RData::SOA(soa)) = (own.first(), &mut self.soa) {
+            self.ns_ttl = first.ttl;
+            let is_primary =
+                |it: &Record| matches!(&it.data, RData::NS(host) if host.0 == soa.mname);
+            if let (RData::NS(host), false) = (&first.data, own.iter().any(is_primary)) {
+                soa.mname = host.0.clone();
+            }
+            self.ns = own.into_iter().map(|it| it.data).collect();
+        }
+        self
     }
 
     /// The zone's SOA as a record.
@@ -98,12 +125,28 @@ impl Apex {
     /// The zone's name servers as records.
     pub(crate) fn ns_records(&self) -> Vec<Record> {
         let record =
-            |data: &RData| Record::from_rdata(Name::from(&self.origin), self.ttl, data.clone());
+            |data: &RData| Record::from_rdata(Name::from(&self.origin), self.ns_ttl, data.clone());
         self.ns.iter().map(record).collect()
     }
 }
 
 impl Zone {
+    /// Sets what the zone's own document says. Without that, the zone is not served.
+    pub(crate) fn configure(&mut self, apex: Option<Apex>) {
+        self.configured = apex.map(Arc::new);
+        self.complete_apex();
+    }
+
+    fn complete_apex(&mut self) {
+        self.apex = self
+            .configured
+            .as_ref()
+            .map(|apex| match self.node(&apex.origin) {
+                Some(node) => Arc::new(Apex::clone(apex).with(&node)),
+                None => Arc::clone(apex),
+            });
+    }
+
     /// Sets a record set. Without a document, or if all of its values are disabled, it is removed.
     pub(crate) fn set(
         &mut self,
@@ -119,6 +162,9 @@ impl Zone {
             self.nodes.remove(&name);
         } else {
             self.nodes.put(&name, &after, &mut |_| Revisions::default());
+        }
+        if key.rtype.is("NS") || key.rtype.is("DNAME") {
+            self.complete_apex();
         }
         Ok(())
     }
@@ -153,13 +199,22 @@ impl Zone {
     pub(crate) fn find(&self, apex: &Apex, name: &LowerName, rtype: RecordType) -> Found {
         let key = NameKey::of(name);
         let above = |depth| LowerName::from(name.trim_to(depth));
+        if apex.is_redirected
+            && *name != apex.origin
+            && let Some(node) = self.node(&apex.origin)
+        {
+            return Found::Redirected(apex.origin.clone(), node);
+        }
         for (depth, at) in (1..).zip(key.lineage()).skip(apex.origin.iter().count()) {
             let parents_side = rtype == RecordType::DS && at == key;
             match self.node_at(&at) {
-                Some(node) if node.is_cut() && !parents_side => {
+                Some(node) if node.has(RecordType::NS) && !parents_side => {
                     return Found::Cut(above(depth), node);
                 }
                 Some(node) if at == key => return Found::Node(node),
+                Some(node) if node.has(RecordType::DNAME) => {
+                    return Found::Redirected(above(depth), node);
+                }
                 None if !self.has(&at) => return self.wildcard_below(&above(depth - 1)),
                 _ => {}
             }
@@ -178,12 +233,15 @@ impl Zone {
     }
 
     /// All records on the line `default`, in canonical order of their names, without the zone's own
-    /// SOA and NS. All weighted values are included.
+    /// SOA and NS. Of weighted values, all that have a share are included.
     pub(crate) fn default_line(&self) -> impl Iterator<Item = Record> {
         let line = LineCode::default_line();
         self.nodes.rows_from("").flat_map(move |row| {
             let (name, node) = (NameKey::of_row(&row).name(), Node(row.value()));
-            let types = node.types(&line);
+            let mut types = node.types(&line);
+            if self.apex.as_ref().is_some_and(|apex| *apex.origin == name) {
+                types.retain(|it| *it != RecordType::NS);
+            }
             let sets = types.into_iter().filter_map(|rtype| node.get(&line, rtype));
             sets.flat_map(|set| set.all(&name)).collect::<Vec<_>>()
         })

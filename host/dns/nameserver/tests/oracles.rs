@@ -116,7 +116,7 @@ impl World {
         };
         world.write().await;
         let options = Options {
-            listen: Some(world.address),
+            listen: Some(world.address.into()),
             lines: Some(lines),
             transfer: vec!["127.0.0.1/32".parse().unwrap()],
             rate: RateOptions {

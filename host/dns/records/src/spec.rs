@@ -108,7 +108,10 @@ fn check_cnames(checked: &BTreeMap<RecordKey, (usize, Desired)>) -> Result<(), S
 
 impl RecordSpec {
     /// Checks one record set, and gives its name and its values their canonical form.
-    pub fn check(self, zone: &ZoneName) -> Result<Desired, InvalidField> {
+    pub fn check(mut self, zone: &ZoneName) -> Result<Desired, InvalidField> {
+        if let Cow::Owned(code) = portolan_rdata::narrow(self.line.as_str()) {
+            self.line = LineCode::parse(&code).map_err(|why| InvalidField::new("line", why))?;
+        }
         let name =
             DomainName::in_zone(&self.name, zone).map_err(|why| InvalidField::new("name", why))?;
         self.line

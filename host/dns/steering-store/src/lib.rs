@@ -204,6 +204,22 @@ impl SteeringStore {
         Ok(zones)
     }
 
+    /// The desired record set of this type at a zone's own name.
+    pub async fn desired_at_apex(
+        &self,
+        zone: &portolan_dns::ZoneName,
+        rtype: &str,
+    ) -> Result<Option<portolan_dns::Desired>, SteeringError> {
+        let scope = Scope::Names([portolan_dns::DomainName::apex(zone)].into());
+        let sets = self
+            .at_names::<DesiredSets>(zone, &scope, Consistency::Stale)
+            .await?;
+        Ok(sets
+            .into_documents()
+            .flat_map(|it| it.records)
+            .find(|it| it.key.rtype.is(rtype)))
+    }
+
     /// A zone's documents of one kind, at the names in `scope`.
     pub async fn at_names<P: NameDocument>(
         &self,

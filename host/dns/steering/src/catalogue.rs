@@ -89,6 +89,7 @@ pub fn check_revision(
 fn check_level(member: &Member, field: &str, is_set: bool) -> Result<(), SteeringError> {
     let feature = match field {
         "own_names" | "max_recovery_ms" | "max_data_loss" => Feature::Evidence,
+        "name" => Feature::ZoneContents,
         _ => Feature::AddressHealth,
     };
     match is_set && !member.has_feature(feature) {

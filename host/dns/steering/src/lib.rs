@@ -32,6 +32,7 @@ mod verify;
 pub use catalogue::*;
 pub use overview::{Overview, TROUBLES};
 pub use planner::{Clusters, NoClusters, NodesUnknown, PlacedNode, Planner, ZoneDraft};
+pub use portolan_connections::provider_tests::ProviderTest;
 pub use portolan_connections::{PluginProviders, connect_to};
 pub use portolan_health::LineBasis;
 pub use portolan_line_data::LineData;

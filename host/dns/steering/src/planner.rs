@@ -5,6 +5,7 @@ mod clusters;
 mod comparison;
 mod draft;
 mod ownership;
+mod wildcards;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -28,6 +29,7 @@ pub use self::clusters::{Clusters, NoClusters, NodesUnknown, PlacedNode};
 use self::comparison::{Compared, Comparer};
 pub use self::draft::ZoneDraft;
 pub(crate) use self::ownership::OwnershipIndex;
+pub(crate) use self::wildcards::is_below_wildcard;
 use crate::survivor::{MovePermit, SurvivorSupervisor};
 
 /// How many record sets are listed whose names are outside of their zone.
@@ -224,11 +226,16 @@ impl Planner {
             others: HashMap::new(),
         };
         let names = service_names(&services);
+        let cnames = wildcards::cnames(store, zone, scope, &records, &services).await?;
         let services = self.served_at(&names, &mut basis.others).await?;
         let provider = self.connections.connect(name, binding)?;
         let caps = provider.describe().await;
         let caps = caps.map_err(|error| provider.failed("describe", error))?;
-        let own = records.into_documents().flat_map(|it| it.records).collect();
+        let own = records
+            .into_documents()
+            .flat_map(|it| it.records)
+            .chain(cnames)
+            .collect();
         let mut snapshot = self.store.snapshot();
         // A service may be stored together with new sites. Without those, its records would lose their addresses.
         let mut read = basis.others.values().flatten();

@@ -167,6 +167,7 @@ impl Steering {
     /// the zones in the desired state.
     pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
         leaders_quota::answer(&self.connections);
+        portolan_connections::provider_tests::answer(&self.connections);
         let member = self.member();
         let lead = |term, worker| Arc::clone(&self).lead(term, worker);
         tokio::join!(

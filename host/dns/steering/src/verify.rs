@@ -19,10 +19,13 @@ use std::sync::Arc;
 
 use portolan_connections::{Connections, CopyBinding};
 use portolan_consensus::Consistency::Stale;
-use portolan_dns::ZoneName;
+use portolan_consensus::Space;
+use portolan_dns::{DomainName, ZoneName};
+use portolan_dnssec::ZoneKeys;
 use portolan_steering_store::{Scope, SteeringError, SteeringStore, ZoneCopy};
 use portolan_types::MemberId;
-use portolan_verify::{Endpoint, Servers, Verifier, VerifySettings, ZoneSetup};
+use portolan_verify::{Endpoint, Servers, Verifier, VerifySettings, ZoneSetup, is_reserved};
+use serde_json::Value;
 
 pub use self::confirm::holds_addresses;
 pub(crate) use self::delays::measure_delays;
@@ -62,6 +65,8 @@ impl ZoneVerifier {
             plugin_settings: &held.stored.document.settings,
             speaks_dns: false,
             is_local: true,
+            is_signed: true,
+            name_servers: Vec::new(),
             has_services: true,
         };
         let servers = self.verifier.find(&setup).await.servers.into_iter();
@@ -82,6 +87,10 @@ impl ZoneVerifier {
     ) -> Servers {
         let binding = &held.stored.document;
         let mut hosts = binding.hosts.iter();
+        let keys = self
+            .store
+            .member
+            .peek(Space::Steering, &ZoneKeys::key(zone));
         let setup = ZoneSetup {
             zone,
             verify: &binding.verify,
@@ -89,6 +98,11 @@ impl ZoneVerifier {
             plugin_settings: &binding.settings,
             speaks_dns: hosts.any(|host| host.to_string().starts_with("dns://")),
             is_local,
+            is_signed: is_local && keys.is_some(),
+            name_servers: match is_local {
+                true => self.name_servers(zone, binding.settings.get("ns")).await,
+                false => Vec::new(),
+            },
             has_services,
         };
         let mut servers = self.verifier.find(&setup).await;
@@ -96,6 +110,27 @@ impl ZoneVerifier {
             shared_servers::accept_any_line(&mut servers);
         }
         servers
+    }
+
+    /// The name servers of a zone of the provider `local`: those of its NS records, or else of the setting `ns`.
+    async fn name_servers(&self, zone: &ZoneName, setting: Option<&Value>) -> Vec<DomainName> {
+        if let Ok(Some(own)) = self.store.desired_at_apex(zone, "NS").await {
+            let served = own.values.iter().filter(|it| it.enabled);
+            return served
+                .flat_map(|it| DomainName::parse_plain(&it.content))
+                .collect();
+        }
+        let names = match setting.and_then(Value::as_array) {
+            Some(names) => names.iter().filter_map(Value::as_str).collect(),
+            // No parent refers to such a zone, so it can do without.
+            None if is_reserved(zone.as_str()) => Vec::new(),
+            None => vec!["ns"],
+        };
+        let name = |name: &str| match name.contains('.') {
+            true => DomainName::parse(name),
+            false => DomainName::in_zone(name, zone),
+        };
+        names.into_iter().flat_map(name).collect()
     }
 
     /// The desired record sets of a copy, without a look at the provider.

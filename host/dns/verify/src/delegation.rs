@@ -56,9 +56,13 @@ impl<'a> Resolvers<'a> {
         }
         // A resolver that is cut off from the internet knows no parent either.
         let (parent, its_servers) = self.parent_of(zone).await.map_err(unknown)?;
+        let is_a_zone = response
+            .authorities
+            .iter()
+            .any(|it| it.record_type() == RecordType::SOA && text(&it.name) == zone);
         let servers = match response.metadata.response_code {
-            ResponseCode::NoError | ResponseCode::NXDomain => Vec::new(),
-            // The zone's servers fail the resolver. Only the parent still knows which they are.
+            ResponseCode::NoError | ResponseCode::NXDomain if !is_a_zone => Vec::new(),
+            // The zone's servers fail the resolver, or have no NS records. Only the parent still knows which they are.
             _ => self.referral(&its_servers, zone).await.map_err(unknown)?,
         };
         match servers.is_empty() {
@@ -91,6 +95,18 @@ impl<'a> Resolvers<'a> {
     ) -> Result<HostAnswer, String> {
         let read = |response| HostAnswer::read(&response, host, family);
         self.ask(host.as_str(), record_type(family), read).await
+    }
+
+    /// Whether a resolver says that a host has no address of this family.
+    pub(crate) async fn denies(&self, host: &DomainName, family: Family) -> bool {
+        let response = self.resolve(host.as_str(), record_type(family)).await;
+        response.is_ok_and(|it| {
+            let is_known = matches!(
+                it.metadata.response_code,
+                ResponseCode::NoError | ResponseCode::NXDomain
+            );
+            is_known && it.answers.iter().all(|it| address(it).is_none())
+        })
     }
 
     /// The closest zone above a name, and its servers.
@@ -139,7 +155,15 @@ impl<'a> Resolvers<'a> {
         rtype: RecordType,
         read: impl Fn(Message) -> Result<T, String>,
     ) -> Result<T, String> {
-        let mut query = query::message(name, rtype)?;
+        self.send(query::message(name, rtype)?, read).await
+    }
+
+    /// The same with any query.
+    pub(crate) async fn send<T>(
+        &self,
+        mut query: Message,
+        read: impl Fn(Message) -> Result<T, String>,
+    ) -> Result<T, String> {
         query.metadata.recursion_desired = true;
         let mut failure = "there is no resolver; set `verify.resolvers`".to_owned();
         for resolver in &self.addresses {

@@ -7,6 +7,7 @@
 //!   `members`, and sends each `query`. `reserved` names never reach a resolver.
 //! * `host_answer`: what the same resolvers say about the host name of a site.
 //! * `finder`: the addresses of servers. `parent`: the DS records that the parent of a signed zone has.
+//! * `zone`: whether the parent's DS fits the zone, and its name servers have addresses.
 //! * `clients`: the subnets that stand for the clients of each line.
 //! * `addresses` → `compare` → `report`: what a name should answer, whether it does (pure), and how that is shown.
 //! * `verifier`: asks and compares, at a limited rate.
@@ -32,6 +33,7 @@ mod schedule;
 mod servers;
 mod settings;
 mod verifier;
+mod zone;
 
 pub use addresses::{AddressSets, Expected};
 pub use clients::{Client, imported_lines};
@@ -42,6 +44,7 @@ pub use members::OwnServer;
 pub use options::VerifyOptions;
 pub use query::{AddressQuery, Reply};
 pub use report::{Answer, LineReport, NameReport, Verdict};
+pub use reserved::is_reserved;
 pub use schedule::{Batch, Schedule};
 pub use servers::{Endpoint, NameServers, NoReply, Problem, Server, Servers, ZoneSetup};
 pub use settings::VerifySettings;

@@ -21,6 +21,7 @@ use crate::query::{self, AddressQuery, Reply};
 use crate::reserved::is_reserved;
 use crate::servers::{Endpoint, NameServers, NoReply, Problem, Server, Servers, ZoneSetup};
 use crate::settings::DNS_PORT;
+use crate::zone::{broken_chain, lost_server};
 
 /// [`NameServers`] on the network.
 pub(crate) struct Network {
@@ -39,6 +40,61 @@ impl Network {
             members: Members::new(member, own),
             finder: ServerFinder::new(options, private_networks),
         }
+    }
+
+    async fn servers(&self, setup: &ZoneSetup<'_>) -> Servers {
+        let mut found = match setup.is_local {
+            true => self.members.find(setup.zone).await,
+            false => Servers::default(),
+        };
+        if !setup.has_services {
+            return found;
+        }
+        found.views = setup.views.iter().cloned().collect();
+        // Outside of the group, a server of a `local` zone may be a secondary, which has only the line `default`.
+        let clients = match setup.is_local || !found.views.is_empty() {
+            true => BTreeMap::new(),
+            false => clients::of(setup),
+        };
+        let named = &setup.verify.servers;
+        let mut endpoints = Vec::new();
+        for server in named {
+            let endpoint = self.finder.named(server).await.map(Endpoint::Addresses);
+            endpoints.push((server.clone(), endpoint, false));
+        }
+        let primary = setup.plugin_settings.get("server").and_then(Value::as_str);
+        if named.is_empty() && !is_reserved(setup.zone.as_str()) {
+            match self.delegated(setup).await {
+                Ok(servers) => {
+                    let endpoint =
+                        |(host, at): (_, Result<_, _>)| (host, at.map(Endpoint::Addresses), true);
+                    endpoints.extend(servers.into_iter().map(endpoint));
+                }
+                Err(problem) => found.problems.push(problem),
+            }
+        } else if let Some(primary) = primary.filter(|_| named.is_empty() && setup.speaks_dns) {
+            let endpoint = self.finder.named(primary).await.map(Endpoint::Primary);
+            endpoints.push((primary.to_owned(), endpoint, false));
+        } else if named.is_empty() && !setup.is_local {
+            found.problems.push(Problem::Unknown(
+                "a reserved name has no public NS records; name its servers in the provider's `verify.servers`"
+                    .to_owned(),
+            ));
+        }
+        for (name, endpoint, is_delegated) in endpoints {
+            match endpoint {
+                Ok(endpoint) => found.servers.push(Server {
+                    name,
+                    endpoint,
+                    is_delegated,
+                    clients: clients.clone(),
+                }),
+                Err(why) => found
+                    .problems
+                    .push(Problem::Unknown(format!("{name} cannot be asked: {why}"))),
+            }
+        }
+        found
     }
 
     /// The servers in the zone's NS records, each with its addresses.
@@ -92,55 +148,29 @@ impl NameServers for Network {
     }
 
     async fn find(&self, setup: &ZoneSetup<'_>) -> Servers {
-        let mut found = match setup.is_local {
-            true => self.members.find(setup.zone).await,
-            false => Servers::default(),
-        };
-        if !setup.has_services {
-            return found;
+        let mut found = self.servers(setup).await;
+        let (configured, admit) = (self.finder.resolvers.as_deref(), |_| Ok(Vec::new()));
+        let resolvers = Resolvers::new(configured, &admit).await;
+        let mut members = found
+            .servers
+            .iter()
+            .filter(|it| matches!(it.endpoint, Endpoint::Member(_)));
+        if let Some(own) = members.next() {
+            found
+                .problems
+                .extend(lost_server(self, &resolvers, setup, own).await);
         }
-        found.views = setup.views.iter().cloned().collect();
-        // Outside of the group, a server of a `local` zone may be a secondary, which has only the line `default`.
-        let clients = match setup.is_local || !found.views.is_empty() {
-            true => BTreeMap::new(),
-            false => clients::of(setup),
-        };
-        let named = &setup.verify.servers;
-        let mut endpoints = Vec::new();
-        for server in named {
-            let endpoint = self.finder.named(server).await.map(Endpoint::Addresses);
-            endpoints.push((server.clone(), endpoint, false));
-        }
-        let primary = setup.plugin_settings.get("server").and_then(Value::as_str);
-        if named.is_empty() && !is_reserved(setup.zone.as_str()) {
-            match self.delegated(setup).await {
-                Ok(servers) => {
-                    let endpoint =
-                        |(host, at): (_, Result<_, _>)| (host, at.map(Endpoint::Addresses), true);
-                    endpoints.extend(servers.into_iter().map(endpoint));
+        // A zone with servers of the operator's choice may be a private view of one that is signed in public.
+        let is_public = !is_reserved(setup.zone.as_str()) && setup.verify.servers.is_empty();
+        if !setup.is_signed && (is_public || configured.is_some()) {
+            match broken_chain(&resolvers, setup, &found.servers).await {
+                Ok(problem) => found.problems.extend(problem),
+                Err(why) if is_public && setup.has_services && found.problems.is_empty() => {
+                    found.problems.push(Problem::Unknown(format!(
+                        "its DS records cannot be looked up: {why}"
+                    )));
                 }
-                Err(problem) => found.problems.push(problem),
-            }
-        } else if let Some(primary) = primary.filter(|_| named.is_empty() && setup.speaks_dns) {
-            let endpoint = self.finder.named(primary).await.map(Endpoint::Primary);
-            endpoints.push((primary.to_owned(), endpoint, false));
-        } else if named.is_empty() && !setup.is_local {
-            found.problems.push(Problem::Unknown(
-                "a reserved name has no public NS records; name its servers in the provider's `verify.servers`"
-                    .to_owned(),
-            ));
-        }
-        for (name, endpoint, is_delegated) in endpoints {
-            match endpoint {
-                Ok(endpoint) => found.servers.push(Server {
-                    name,
-                    endpoint,
-                    is_delegated,
-                    clients: clients.clone(),
-                }),
-                Err(why) => found
-                    .problems
-                    .push(Problem::Unknown(format!("{name} cannot be asked: {why}"))),
+                Err(_) => {}
             }
         }
         found

@@ -43,8 +43,8 @@ pub enum Reply {
 
 /// A query for a name and a type.
 pub(crate) fn message(name: &str, rtype: RecordType) -> Result<Message, String> {
-    let mut name = Name::from_ascii(name).map_err(|error| error.to_string())?;
-    name.set_fqdn(true);
+    let name =
+        Name::from_labels(name.split('.').map(str::as_bytes)).map_err(|error| error.to_string())?;
     let mut edns = Edns::new();
     edns.set_max_payload(DATAGRAM_BYTES);
     let mut message = Message::query();

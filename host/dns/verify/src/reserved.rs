@@ -25,7 +25,7 @@ const RESERVED: [&str; 20] = [
 ];
 
 /// Whether a name, in lower case and without a final dot, is reserved or below a reserved one.
-pub(crate) fn is_reserved(name: &str) -> bool {
+pub fn is_reserved(name: &str) -> bool {
     let above = |reserved: &&str| name.strip_suffix(*reserved);
     let mut labels = RESERVED.iter().filter_map(above);
     labels.any(|labels| labels.is_empty() || labels.ends_with('.'))

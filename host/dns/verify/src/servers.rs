@@ -50,7 +50,11 @@ pub struct ZoneSetup<'a> {
     pub speaks_dns: bool,
     /// Whether members of this group serve the zone.
     pub is_local: bool,
-    /// Whether it has services. For other zones nothing outside of the group is asked.
+    /// Whether they sign it. Its keys have a watch of their own then.
+    pub is_signed: bool,
+    /// The name servers that they are to publish for it.
+    pub name_servers: Vec<DomainName>,
+    /// Whether it has services. For other zones only the resolver is asked outside of the group.
     pub has_services: bool,
 }
 

@@ -33,3 +33,8 @@ pub fn name_servers(zone: &ZoneName, plugin: &str, setting: Option<&Value>) -> V
         None => name("ns").into_iter().collect(),
     }
 }
+
+/// Whether a provider with this plugin and this setting `ns` depends on the zone's own NS records.
+pub fn lacks_name_servers(plugin: &str, setting: Option<&Value>) -> bool {
+    plugin == "local" && setting.is_none()
+}

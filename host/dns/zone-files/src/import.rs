@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::file_records::FileRecords;
 use crate::merge::{Merged, merge};
-use crate::read::{ReadOptions, read_file};
+use crate::read::{ImportContext, ReadOptions, read_file};
 use crate::{ImportError, ImportNote, ZoneDiff, ZoneSets, to_specs};
 
 /// The server names one wrong set or line per check. After so many checks, its refusal ends the import.
@@ -97,6 +97,16 @@ impl FileImport {
         bytes: &[u8],
         options: &ImportOptions,
     ) -> Result<Self, ImportError> {
+        Self::read_in(ImportContext::default(), zone, bytes, options)
+    }
+
+    /// The same, with what the caller knows beyond the file.
+    pub fn read_in(
+        context: ImportContext<'_>,
+        zone: &ZoneName,
+        bytes: &[u8],
+        options: &ImportOptions,
+    ) -> Result<Self, ImportError> {
         let line = LineCode::meant_by(options.line.as_ref().map_or("default", LineCode::as_str))?;
         line.check_spelling()?;
         let mut import = Self {
@@ -105,7 +115,7 @@ impl FileImport {
             line,
             file: FileRecords::default(),
         };
-        let mut file = read_file(bytes, import.read_options())?;
+        let mut file = read_file(bytes, import.read_options(), context)?;
         // The zone that such a file describes is empty, which an import does not bring about.
         let is_a_zone = file.is_complete || !file.providers_own.is_empty();
         if file.sets.is_empty() && file.problems.is_empty() && (options.replace || !is_a_zone) {

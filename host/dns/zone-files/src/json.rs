@@ -9,6 +9,7 @@ use crate::DesiredSet;
 use crate::file_records::{FileRecords, FileSet};
 use crate::note::Place;
 use crate::read::{MAX_ENTRIES, ReadOptions, too_many};
+use crate::route53::read_route53;
 
 pub(crate) fn read_json(text: &str, options: ReadOptions<'_>) -> Result<FileRecords, InvalidValue> {
     let zone = options.zone;
@@ -17,6 +18,9 @@ pub(crate) fn read_json(text: &str, options: ReadOptions<'_>) -> Result<FileReco
     }
     let document = serde_json::from_str::<Value>(text);
     let document = document.map_err(|error| format!("not JSON: {error}"))?;
+    if let Some(sets) = document["ResourceRecordSets"].as_array() {
+        return read_route53(&document, sets, options);
+    }
     let named = document["zone"].as_str();
     if let Some(other) = named.filter(|it| ZoneName::parse(it).as_ref() != Ok(zone)) {
         return Err(format!("its records are those of {other}, not of {zone}").into());

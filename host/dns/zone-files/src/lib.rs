@@ -6,8 +6,8 @@
 //! ```
 //!
 //! * `import`: the whole way above; `export`: the way back.
-//! * `read`: tells the format of a file. `zone_file`, `table` and `json` read one each, into `file_records`, with the
-//!   remarks of `note`.
+//! * `read`: tells the format of a file. `zone_file`, `table`, `json` and `route53` read one each, into `file_records`,
+//!   with the remarks of `note`.
 //! * `sets`: the desired record sets of a zone; `merge` adds those of a file, and `diff` compares two states.
 
 #![forbid(unsafe_code)]
@@ -20,6 +20,7 @@ mod json;
 mod merge;
 mod note;
 mod read;
+mod route53;
 mod sets;
 mod table;
 #[cfg(test)]
@@ -27,11 +28,11 @@ mod tests;
 mod zone_file;
 
 pub use diff::{DiffCounts, SetDiff, ZoneDiff};
-pub use export::{ExportFormat, name_servers};
+pub use export::{ExportFormat, lacks_name_servers, name_servers};
 pub use import::{CheckAnswer, CheckedImport, FileImport, ImportOptions, ImportReport};
 pub use note::ImportNote;
 pub use portolan_tables::WorkbookFormat;
-pub use read::ImportError;
+pub use read::{ImportContext, ImportError, ReadIncluded};
 pub use sets::{DesiredSet, ZoneSets, from_specs, to_specs};
 pub use table::write_table;
 pub use zone_file::write_zone_file;

@@ -48,9 +48,22 @@ pub(crate) struct ReadOptions<'a> {
     pub(crate) with_ns: bool,
 }
 
+/// What the caller knows about the zone, and about the place of the file.
+#[derive(Clone, Copy, Default)]
+pub struct ImportContext<'a> {
+    /// Whether the zone's provider has no name servers to publish unless the file names them.
+    pub lacks_name_servers: bool,
+    /// Reads the file of an `$INCLUDE`. Without it, that directive is a problem.
+    pub include: Option<&'a ReadIncluded<'a>>,
+}
+
+/// Gives the text of a file, or says why it cannot.
+pub type ReadIncluded<'a> = dyn Fn(&str) -> Result<&'static str, String> + 'a;
+
 pub(crate) fn read_file(
     bytes: &[u8],
     options: ReadOptions<'_>,
+    context: ImportContext<'_>,
 ) -> Result<FileRecords, ImportError> {
     if let Some(format) = WorkbookFormat::of(bytes) {
         return Ok(read_sheets(&format.read(bytes)?, options)?);
@@ -72,7 +85,8 @@ pub(crate) fn read_file(
     if lines.count() > MAX_ENTRIES.max(bytes.len() / LINE_BYTES) {
         return Err(too_many().into());
     }
-    let file = decode(bytes.to_vec(), Kind::Zone).map(|text| read_zone_file(&text, options));
+    let file =
+        decode(bytes.to_vec(), Kind::Zone).map(|text| read_zone_file(&text, options, context));
     if !file.as_ref().is_ok_and(|file| !file.sets.is_empty()) && resembles_table(&text) {
         return Err(InvalidValue::from(NO_HEADER).into());
     }

@@ -5,5 +5,5 @@ mod read;
 mod vendors;
 mod write;
 
-pub(crate) use self::read::read_zone_file;
+pub(crate) use self::read::{read_entries, read_zone_file};
 pub use self::write::write_zone_file;

@@ -40,6 +40,16 @@ struct Job {
     component_bytes: usize,
     /// See [`SandboxOptions::memory_bytes`], the only option that changes the code.
     memory_bytes: usize,
+    urgency: Urgency,
+}
+
+/// Whether anybody waits for a component.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Urgency {
+    /// It is compiled when the machine has nothing else to do.
+    Spare,
+    /// It is compiled at the daemon's own priority, and waits for no spare one.
+    Needed,
 }
 
 /// Starts the processes that compile components.
@@ -68,10 +78,12 @@ impl Compiler {
         &self,
         options: &SandboxOptions,
         component: &[u8],
+        urgency: Urgency,
     ) -> io::Result<Result<OwnCode, String>> {
         let mut head = serde_json::to_vec(&Job {
             component_bytes: component.len(),
             memory_bytes: options.memory_bytes,
+            urgency,
         })?;
         head.push(b'\n');
         let mut child = Command::new(&self.program)
@@ -175,7 +187,9 @@ mod tests {
     #[tokio::test]
     async fn a_program_that_does_not_exist_is_no_fault_of_the_component() {
         let compiler = Compiler::new("/nowhere/compiler", &[]);
-        let started = compiler.compile(&SandboxOptions::default(), b"").await;
+        let started = compiler
+            .compile(&SandboxOptions::default(), b"", Urgency::Spare)
+            .await;
         assert_eq!(started.err().unwrap().kind(), io::ErrorKind::NotFound);
     }
 
@@ -184,7 +198,7 @@ mod tests {
         let compiler = Compiler::new("/bin/sh", &["-c", "echo out of order >&2; exit 3"]);
         let component = vec![0; 1 << 20];
         let started = compiler
-            .compile(&SandboxOptions::default(), &component)
+            .compile(&SandboxOptions::default(), &component, Urgency::Spare)
             .await;
         let reason = started.unwrap().err().unwrap();
         assert!(

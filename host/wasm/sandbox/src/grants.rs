@@ -38,6 +38,9 @@ pub struct Grants {
     /// The private key of its client certificate, in PEM.
     #[serde(default)]
     pub client_key: Option<SecretString>,
+    /// Records its HTTP exchanges.
+    #[serde(skip)]
+    pub tape: Option<std::sync::Arc<crate::Tape>>,
 }
 
 impl Grants {

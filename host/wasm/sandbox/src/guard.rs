@@ -65,6 +65,7 @@ pub(crate) struct Guard {
     grants: Arc<Grants>,
     credentials: CredentialSource,
     rates: Vec<Rate>,
+    rates_by_kind: Vec<crate::KindRate>,
     /// For calls that come without one.
     account: Arc<QuotaAccount>,
     setup: Arc<ClientSetup>,
@@ -91,6 +92,11 @@ impl Guard {
                 &setup.credential_files,
             ),
             rates: quota::rates(&manifest.rates, grants.requests_per_second),
+            // An operator's own limit replaces all of the manifest's.
+            rates_by_kind: match grants.requests_per_second {
+                Some(_) => Vec::new(),
+                None => manifest.rates_by_kind.clone(),
+            },
             account: Arc::<Quotas>::default().account(Priority::Failover, 0),
             grants,
             setup,
@@ -102,6 +108,10 @@ impl Guard {
     /// The credentials for a call that begins now. The error says why there are none.
     pub(crate) async fn credentials(&self) -> Result<Arc<Credentials>, String> {
         self.credentials.current().await
+    }
+
+    fn tape(&self) -> Option<&Arc<Tape>> {
+        self.grants.tape.as_ref().or(self.setup.tape.get())
     }
 
     /// The time for the whole response to one request.
@@ -133,7 +143,7 @@ impl Guard {
         budget.check()?;
         let credentials = &*budget.credentials;
         let hop = self.fill(credentials, request)?;
-        let tape = self.setup.tape.get();
+        let tape = self.tape();
         let response = match tape.and_then(|tape| tape.play(request)) {
             Some(recorded) => budget.request(hop.size()).and(recorded)?,
             None => self.follow(budget, hop).await?,
@@ -153,7 +163,11 @@ impl Guard {
     async fn follow(&self, budget: &Budget, mut hop: Hop) -> Result<Response, HttpError> {
         for _ in 0..=self.setup.redirects {
             budget.request(hop.size())?;
-            self.turn(budget, &origin(&hop.url)).await?;
+            let mut kinds = Vec::from_iter(&self.rates_by_kind);
+            kinds.retain(|it| {
+                it.has_method(hop.method.as_str()) && hop.url.as_str().contains(&it.url_has)
+            });
+            self.turn(budget, &origin(&hop.url), &kinds).await?;
             let limit = self.request_time();
             let mut response = tokio::time::timeout(limit, self.exchange(&hop, budget))
                 .await
@@ -179,9 +193,14 @@ impl Guard {
 
     /// Waits until the binding's quotas allow one more request. Fails if the wait would leave too
     /// little time for the rest of the call.
-    async fn turn(&self, budget: &Budget, destination: &str) -> Result<(), HttpError> {
+    async fn turn(
+        &self,
+        budget: &Budget,
+        destination: &str,
+        kinds: &[&crate::KindRate],
+    ) -> Result<(), HttpError> {
         let account = budget.account.as_ref().unwrap_or(&self.account);
-        let wait = account.take(&self.rates, budget.patience()).await;
+        let wait = account.take_of(&self.rates, kinds, budget.patience()).await;
         let wait = wait.map_err(|QuotaExhausted { rate, wait }| {
             HttpError::NotSent(format!(
                 "{destination}: the quota of {} requests within {} s is used up for {} s more",
@@ -274,7 +293,7 @@ impl Guard {
     ) -> Result<Vec<u8>, HttpError> {
         budget.signature()?;
         let signed = compute(&budget.credentials).map_err(|error| self.explain(&error));
-        match (&signed, self.setup.tape.get()) {
+        match (&signed, self.tape()) {
             (Err(HttpError::Denied(reason)), _) => self.denied(budget, "credential", reason),
             (Ok(signature), Some(tape)) => tape.signed(signature),
             _ => {}

@@ -82,7 +82,7 @@ pub use inspect::{Inspected, inspect};
 pub use kind::PluginKind;
 pub use log::LogLine;
 pub use manifest::{
-    CnameSupport, LimitAsks, Manifest, Provenance, Rate, SECTION as MANIFEST_SECTION,
+    CnameSupport, KindRate, LimitAsks, Manifest, Provenance, Rate, SECTION as MANIFEST_SECTION,
 };
 pub use migration::MigrationPolicy;
 pub use minisign::{KeyError, KeyId, PublicKey, SecretKey, SignatureError};

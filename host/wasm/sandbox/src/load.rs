@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use wasmtime::component::Component;
 
 use crate::cache::OwnCode;
+use crate::compiler::Urgency;
 use crate::exports::Exports;
 use crate::inspect::inspect;
 use crate::kind::Export;
@@ -32,7 +33,7 @@ impl Sandbox {
         let checked = self.check(read).await?;
         match self.cached(&checked).await? {
             Some(plugin) => Ok(plugin),
-            None => self.compile(checked).await,
+            None => self.compile(checked, Urgency::Needed).await,
         }
     }
 
@@ -85,9 +86,10 @@ impl Sandbox {
     pub(crate) fn compile(
         self: &Arc<Self>,
         checked: Arc<CheckedComponent>,
+        urgency: Urgency,
     ) -> impl Future<Output = Result<Plugin, LoadError>> + Send + use<> {
         let sandbox = self.clone();
-        let permit = self.queue.join(checked.bytes.len());
+        let permit = self.queues[urgency as usize].join(checked.bytes.len());
         async move {
             // Never an error, because the sandbox keeps the queue.
             let permit = permit.await.ok();
@@ -96,7 +98,7 @@ impl Sandbox {
                 return Ok(plugin);
             }
             let began = Instant::now();
-            let code = sandbox.compile_elsewhere(&checked).await?;
+            let code = sandbox.compile_elsewhere(&checked, urgency).await?;
             let compiled = sandbox.blocking(move |sandbox| {
                 // A thread that compiles keeps its permit to the end, even if nobody waits for it any more.
                 let _permit = permit;
@@ -118,11 +120,15 @@ impl Sandbox {
     async fn compile_elsewhere(
         &self,
         checked: &CheckedComponent,
+        urgency: Urgency,
     ) -> Result<Option<OwnCode>, LoadError> {
         let Some(compiler) = &self.compiler else {
             return Ok(None);
         };
-        match compiler.compile(&self.options, &checked.bytes).await {
+        match compiler
+            .compile(&self.options, &checked.bytes, urgency)
+            .await
+        {
             Ok(compiled) => compiled.map(Some).map_err(LoadError::Compile),
             Err(error) => {
                 tracing::warn!(%error, "cannot start a process to compile a plugin; compiling in the daemon");

@@ -68,6 +68,9 @@ pub struct Manifest {
     /// all of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rates: Vec<Rate>,
+    /// The quotas that only some requests count against, besides those.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rates_by_kind: Vec<KindRate>,
     /// The service's own codes for nested lines: `{"CT-gd": "cn_telecom_guangdong"}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lines: BTreeMap<String, String>,
@@ -97,6 +100,28 @@ pub struct Rate {
     /// For a service with a token bucket: how many requests it holds. They return one by one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub burst: Option<NonZeroU32>,
+}
+
+/// The quota of one kind of HTTP request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KindRate {
+    /// The method of such requests; any if it is left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub method: Option<String>,
+    /// A part of their URLs, with the query.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub url_has: String,
+    /// The quota.
+    pub rate: Rate,
+}
+
+impl KindRate {
+    pub(crate) fn has_method(&self, method: &str) -> bool {
+        self.method
+            .as_ref()
+            .is_none_or(|it| it.eq_ignore_ascii_case(method))
+    }
 }
 
 impl Rate {

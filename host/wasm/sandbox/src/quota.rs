@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use self::limit::Limit;
-use crate::Rate;
+use crate::{KindRate, Rate};
 
 tokio::task_local! {
     static ACCOUNT: Arc<QuotaAccount>;
@@ -42,6 +42,8 @@ pub enum Priority {
 #[derive(Default)]
 pub struct Quotas {
     limits: Mutex<Vec<Limit>>,
+    /// Nobody knows beforehand of which kinds a call's requests will be, so these pace only regular reads by the call.
+    kinds: Mutex<Vec<(KindRate, Limit)>>,
     requests: AtomicU32,
 }
 
@@ -74,7 +76,15 @@ impl Quotas {
 
     /// How long until regular reads are within their own share again.
     pub fn wait_for_regular(&self) -> Duration {
+        let now = Instant::now();
+        let of_kinds = self
+            .kinds
+            .lock()
+            .iter()
+            .map(|(_, it)| it.wait_for_regular(now))
+            .max();
         self.longest(Limit::wait_for_regular)
+            .max(of_kinds.unwrap_or_default())
     }
 
     /// How long until a routine call of about this many requests may begin.
@@ -104,7 +114,9 @@ impl Quotas {
     /// Counts requests that another member has sent for plans.
     pub fn count_elsewhere(&self, requests: u32) {
         let now = Instant::now();
-        for limit in self.limits.lock().iter_mut() {
+        let (mut limits, mut kinds) = (self.limits.lock(), self.kinds.lock());
+        let of_reads = kinds.iter_mut().filter(|(kind, _)| kind.has_method("GET"));
+        for limit in limits.iter_mut().chain(of_reads.map(|(_, limit)| limit)) {
             limit.depart(now, requests);
             limit.charge(now, Priority::Plan, requests);
         }
@@ -160,8 +172,18 @@ impl QuotaAccount {
         rates: &[Rate],
         patience: Duration,
     ) -> Result<Duration, QuotaExhausted> {
+        self.take_of(rates, &[], patience).await
+    }
+
+    /// The same for a request of these kinds.
+    pub(crate) async fn take_of(
+        &self,
+        rates: &[Rate],
+        kinds: &[&KindRate],
+        patience: Duration,
+    ) -> Result<Duration, QuotaExhausted> {
         let mut waited = Duration::ZERO;
-        while let Err(exhausted) = self.try_take(rates) {
+        while let Err(exhausted) = self.try_take(rates, kinds) {
             waited = waited.saturating_add(exhausted.wait);
             if waited > patience {
                 return Err(exhausted);
@@ -171,15 +193,26 @@ impl QuotaAccount {
         Ok(waited)
     }
 
-    fn try_take(&self, rates: &[Rate]) -> Result<(), QuotaExhausted> {
+    fn try_take(&self, rates: &[Rate], kinds: &[&KindRate]) -> Result<(), QuotaExhausted> {
         let (mut limits, now) = (self.quotas.limits.lock(), Instant::now());
         if !limits.iter().map(|limit| &limit.rate).eq(rates) {
             *limits = rates.iter().map(|rate| Limit::new(*rate, now)).collect();
         }
-        let waits = limits.iter().map(|limit| QuotaExhausted {
-            rate: limit.rate,
-            wait: limit.wait_for_request(now, self.priority),
-        });
+        let mut known = self.quotas.kinds.lock();
+        for kind in kinds {
+            if known.iter().all(|(it, _)| it != *kind) {
+                known.push(((*kind).clone(), Limit::new(kind.rate, now)));
+            }
+        }
+        let of_kinds = known.iter_mut().filter(|(it, _)| kinds.contains(&it));
+        let of_kinds = Vec::from_iter(of_kinds.map(|(_, limit)| limit));
+        let waits = limits
+            .iter()
+            .chain(of_kinds.iter().map(|it| &**it))
+            .map(|limit| QuotaExhausted {
+                rate: limit.rate,
+                wait: limit.wait_for_request(now, self.priority),
+            });
         if let Some(exhausted) = waits.max_by_key(|it| it.wait)
             && !exhausted.wait.is_zero()
         {
@@ -190,6 +223,10 @@ impl QuotaAccount {
         for limit in limits.iter_mut() {
             limit.depart(now, 1);
             limit.charge(now, self.priority, u32::from(prepaid == 0));
+        }
+        for limit in of_kinds {
+            limit.depart(now, 1);
+            limit.charge(now, self.priority, 1);
         }
         self.quotas.requests.fetch_add(1, Relaxed);
         Ok(())

@@ -27,6 +27,7 @@ pub use self::{
     status::{Asks, BreakerStatus, PluginState, PluginStatus},
     trust::{Trust, Verdict},
 };
+use crate::compiler::Urgency;
 use crate::inspect::digest;
 use crate::load::CheckedComponent;
 use crate::{Inspected, KeyId, LoadError, Package, Plugin, Sandbox, SetupError, Signers};
@@ -128,7 +129,13 @@ impl Plugins {
         let others = chosen
             .values()
             .filter(|plugin| files::version(&files, plugin.digest()).is_none());
-        let others = others.map(PluginStatus::without_file);
+        let others = others.map(|plugin| {
+            let mut status = PluginStatus::without_file(plugin);
+            // It goes on only until the trusted version is loaded.
+            let is_replaced = trusted(&status.name).is_some_and(|it| it != plugin.digest());
+            status.compiling_ms = is_replaced.then_some(0);
+            status
+        });
         let mut all: Vec<_> = of_files.chain(others).collect();
         for included in self.shared.list_included(&files) {
             if all.iter().all(|it| it.digest != included.digest) {
@@ -151,6 +158,14 @@ impl Plugins {
     /// The version of a plugin that runs. If that is an included one which nobody has used yet, it is compiled in the
     /// background, and there is none until then.
     pub fn get(&self, name: &str) -> Option<Plugin> {
+        let running = self.running(name);
+        if running.is_none() {
+            self.shared.hurry(|it| it.manifest.name == name);
+        }
+        running
+    }
+
+    fn running(&self, name: &str) -> Option<Plugin> {
         let trusted = self.shared.trusted(name);
         let files = self.shared.files.lock();
         if let Some(digest) = trusted {
@@ -346,7 +361,7 @@ impl Shared {
         // The first ones do not have to wait, so let these be small, too.
         uncompiled.sort_by_key(|(_, checked)| checked.inspected.size);
         for (name, checked) in uncompiled {
-            self.compile(name, checked);
+            self.compile(name, checked, Urgency::Spare);
         }
         if changed {
             self.announce();
@@ -393,18 +408,37 @@ impl Shared {
             claim,
             since: Instant::now(),
             task: None,
+            spare: None,
         });
         Some(checked)
     }
 
+    /// Begins again with the files that have such a component. A process cannot raise its priority.
+    fn hurry(self: &Arc<Self>, is_needed: impl Fn(&Inspected) -> bool) {
+        let mut files = self.files.lock();
+        let needed = files.iter_mut().filter_map(|(name, file)| {
+            let spare = &mut file.compiling.as_mut()?.spare;
+            Some((name.clone(), spare.take_if(|it| is_needed(&it.inspected))?))
+        });
+        let needed = Vec::from_iter(needed);
+        drop(files);
+        for (name, checked) in needed {
+            self.compile(name, checked, Urgency::Needed);
+        }
+    }
+
     /// Compiles the content of a file in a task, which ends when the file is removed or replaced.
-    fn compile(self: &Arc<Self>, name: String, checked: Arc<CheckedComponent>) {
+    fn compile(self: &Arc<Self>, name: String, checked: Arc<CheckedComponent>, urgency: Urgency) {
         let mut files = self.files.lock();
         let file = files.get_mut(&name);
         let Some(compiling) = file.and_then(|file| file.compiling.as_mut()) else {
             return;
         };
         let inspected = checked.inspected.clone();
+        if !Arc::ptr_eq(&compiling.inspected, &inspected) {
+            return;
+        }
+        compiling.spare = (urgency == Urgency::Spare).then(|| checked.clone());
         let manifest = &inspected.manifest;
         tracing::info!(
             plugin = manifest.name,
@@ -412,7 +446,7 @@ impl Shared {
             file = name,
             "plugin is being compiled"
         );
-        let compiled = self.sandbox.compile(checked);
+        let compiled = self.sandbox.compile(checked, urgency);
         // The task must not keep alive what ends it.
         let shared = Arc::downgrade(self);
         let task = self.sandbox.handle().spawn(async move {

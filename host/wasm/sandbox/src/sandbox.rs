@@ -49,7 +49,8 @@ pub struct Sandbox {
     pub(crate) pure: Linker<State>,
     pub(crate) cache: Option<CodeCache>,
     /// The components that are to be compiled.
-    pub(crate) queue: Arc<Queue>,
+    /// One for each urgency.
+    pub(crate) queues: [Arc<Queue>; 2],
     /// Compiles them in processes of their own; none compiles them in this one.
     pub(crate) compiler: Option<Compiler>,
     pub(crate) ticker: Ticker,
@@ -123,7 +124,7 @@ impl Sandbox {
             full,
             pure,
             cache,
-            queue: Queue::new(compile_at_once()),
+            queues: [(); 2].map(|()| Queue::new(compile_at_once())),
             compiler,
             options,
         }))

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use portolan_consensus::documents::DocumentError;
 use portolan_consensus::{Consistency, Space, Worker};
 use tokio::sync::watch;
@@ -149,7 +149,12 @@ impl PluginTrust {
                 sleep(INTERVAL).await;
             }
         };
-        term.run_until_cancelled(settling).await;
+        let handing_over = async {
+            if let Err(error) = self.hand_over_while_compiling().await {
+                tracing::debug!(%error, "cannot tell which plugins are in use");
+            }
+        };
+        term.run_until_cancelled(join(settling, handing_over)).await;
     }
 
     async fn settle_all(&self) -> Result<(), PluginsError> {

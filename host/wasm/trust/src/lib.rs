@@ -17,6 +17,7 @@ mod component_store;
 mod digest;
 mod error;
 mod follow;
+mod handover;
 mod held;
 mod holder;
 mod log;

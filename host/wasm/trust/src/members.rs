@@ -41,6 +41,7 @@ struct StoreRequest {
 impl PluginTrust {
     /// Answers the questions of other members from now on.
     pub(crate) fn answer_members(self: &Arc<Self>) {
+        self.tell_what_runs();
         let weak = Arc::downgrade(self);
         self.member.on_ask(PART, move |question| {
             let trust = weak.upgrade();

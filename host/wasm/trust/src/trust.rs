@@ -284,7 +284,15 @@ impl PluginTrust {
         };
         if before.as_ref().is_none_or(|it| it.document != trusted) {
             let read = before.map_or(Revision::ZERO, |before| before.modified);
-            self.put(name, &trusted, read).await?;
+            // A client that has waited too long sends its request again, and both end together.
+            if let Err(error) = self.put(name, &trusted, read).await
+                && self
+                    .load(name)
+                    .await?
+                    .is_none_or(|it| it.document.digest != digest || known == Some(digest))
+            {
+                return Err(error);
+            }
             // A follower that has not applied the record yet would go back to the version before.
             let _ = self.load(name).await;
         }

@@ -9,6 +9,7 @@
 //! * `content`: a whole content, as text and as octets; [`common`] if only the common types are needed.
 //! * [`name`]: names on the wire.
 //! * `text`, `octets`, `radix`: words, character-strings, hexadecimal and base 64.
+//! * `typed`: wide letters and no-break spaces.
 //! * [`zonefile`]: zone files (RFC 1035 §5) as servers and tools export them.
 
 #![forbid(unsafe_code)]
@@ -23,12 +24,14 @@ mod params;
 mod radix;
 mod rare;
 mod text;
+mod typed;
 mod types;
 pub mod zonefile;
 
 pub use content::{as_written, canonical, common, decode, encode, expand, flaw, with_dots};
 pub use field::Names;
 pub use text::{Words, quote, strings, unescape};
+pub use typed::{narrow, plain_spaces};
 pub use types::{
     GENERIC, code, is_generic, is_known, is_made_by_servers, name_of, one_name, types,
 };

@@ -82,6 +82,11 @@ pub fn decode(message: &[u8], start: usize) -> Option<(Vec<u8>, usize)> {
     }
 }
 
+/// The labels of a name in wire format, without the root.
+pub fn labels(mut wire: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || string(&mut wire).filter(|label| !label.is_empty()))
+}
+
 /// A name in wire format as text, in lower case and without the trailing dot; `.` is the root.
 pub fn text(wire: &[u8]) -> Option<String> {
     let mut text = String::new();

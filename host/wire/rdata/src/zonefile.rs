@@ -2,6 +2,8 @@
 //!
 //! An entry that cannot be read is reported with its line, and the rest is still read.
 
+mod by_number;
+mod generate;
 mod lines;
 
 use std::borrow::Cow;
@@ -9,7 +11,15 @@ use std::borrow::Cow;
 use self::lines::{Line, lines};
 use crate::content::{canonical, with_dots};
 use crate::text::unescape;
-use crate::{name, types};
+use crate::{name, narrow, types};
+
+/// How many records the `$GENERATE` directives of a file may make together, and how many bytes of text.
+const MOST_GENERATED: (usize, usize) = (100_000, 8 << 20);
+/// How deep `$INCLUDE` directives may nest.
+const DEEPEST_INCLUDE: usize = 8;
+
+/// Gives the text of the file that an `$INCLUDE` names, or says why it cannot.
+pub type Include<'a> = dyn Fn(&str) -> Result<&'a str, String> + 'a;
 
 /// A record of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,6 +85,12 @@ pub fn parse(text: &str, origin: &str) -> (Vec<Record>, Vec<Problem>) {
 
 /// The same in the order of the file, and with its comments.
 pub fn entries<'a>(text: &'a str, origin: &str) -> Vec<Entry<'a>> {
+    let refuse = |_: &str| Err("is followed only by `portolan dns zone import`".to_owned());
+    entries_including(text, origin, &refuse)
+}
+
+/// The same with the entries of included files. They count as being on the line of their `$INCLUDE`.
+pub fn entries_including<'a>(text: &'a str, origin: &str, include: &Include<'a>) -> Vec<Entry<'a>> {
     let mut reader = Reader {
         origin: origin.to_owned(),
         origin_is_lost: false,
@@ -82,9 +98,9 @@ pub fn entries<'a>(text: &'a str, origin: &str) -> Vec<Entry<'a>> {
         rtype: None,
         default_ttl: None,
         last_ttl: None,
+        generated: (0, 0),
     };
-    let lines = lines(text.strip_prefix('\u{feff}').unwrap_or(text));
-    lines.iter().filter_map(|line| reader.entry(line)).collect()
+    reader.file(text, include, 0)
 }
 
 /// A record as a line of a zone file for this zone.
@@ -108,9 +124,124 @@ struct Reader {
     rtype: Option<String>,
     default_ttl: Option<u32>,
     last_ttl: Option<u32>,
+    /// What counts against [`MOST_GENERATED`].
+    generated: (usize, usize),
 }
 
 impl Reader {
+    fn file<'a>(&mut self, text: &'a str, include: &Include<'a>, depth: usize) -> Vec<Entry<'a>> {
+        let mut entries = Vec::new();
+        for line in lines(text.strip_prefix('\u{feff}').unwrap_or(text)) {
+            let is = |directive: &str| {
+                line.flaw.is_none()
+                    && line
+                        .words
+                        .first()
+                        .is_some_and(|it| it.eq_ignore_ascii_case(directive))
+            };
+            let more = if is("$GENERATE") {
+                self.generate(&line)
+            } else if is("$INCLUDE") {
+                self.include(&line, include, depth)
+            } else {
+                // `dig` prints the signature of each message of a transfer.
+                if !matches!(line.words[..], [_, "0", "ANY", "TSIG", ..]) {
+                    entries.extend(self.entry(&line));
+                }
+                continue;
+            };
+            entries.extend(more.unwrap_or_else(|reason| {
+                let (reason, line) = (format!("{} {reason}", line.words[0]), line.number);
+                vec![Entry::Problem {
+                    problem: Problem { line, reason },
+                    name: None,
+                    rtype: None,
+                }]
+            }));
+        }
+        entries
+    }
+
+    fn generate<'a>(&mut self, line: &Line<'a>) -> Result<Vec<Entry<'a>>, String> {
+        let wrong = || "is not of the form `$GENERATE 1-9 host$ A 192.0.2.${10,0,d}`".to_owned();
+        let [_, range, before @ .., content] = &line.words[..] else {
+            return Err(wrong());
+        };
+        // Quotation marks only keep the words of the content together.
+        let bare = content
+            .strip_prefix('"')
+            .and_then(|it| it.strip_suffix('"'));
+        let content = bare.map_or((*content).to_owned(), |it| it.replace("\\\"", "\""));
+        let (template, owner) = (
+            format!("{} {content}", before.join(" ")),
+            self.owner.clone(),
+        );
+        let mut entries = Vec::new();
+        for number in generate::numbers(range).ok_or_else(wrong)? {
+            let (records, bytes) = MOST_GENERATED;
+            if self.generated.0 >= records || self.generated.1 >= bytes {
+                return Err(format!(
+                    "makes more than {records} records or {bytes} bytes in one file"
+                ));
+            }
+            let text = generate::expand(&template, number).ok_or_else(wrong)?;
+            self.generated = (self.generated.0 + 1, self.generated.1 + text.len());
+            let made = lines(&text)
+                .pop()
+                .filter(|it| it.flaw.is_none())
+                .ok_or_else(wrong)?;
+            let record = self.read(&Line {
+                number: line.number,
+                ..made
+            });
+            entries.push(Entry::Record(
+                record.map_err(|why| format!("makes `{text}`: {why}"))?,
+                "",
+            ));
+        }
+        self.owner = owner;
+        Ok(entries)
+    }
+
+    fn include<'a>(
+        &mut self,
+        line: &Line<'a>,
+        include: &Include<'a>,
+        depth: usize,
+    ) -> Result<Vec<Entry<'a>>, String> {
+        let (file, origin) = match line.words[1..] {
+            [file] => (file, None),
+            [file, origin] => (file, Some(self.absolute(origin)?)),
+            _ => return Err("takes a file, and perhaps an origin".to_owned()),
+        };
+        if depth == DEEPEST_INCLUDE {
+            return Err(format!(
+                "is nested more than {DEEPEST_INCLUDE} deep; does a file include itself?"
+            ));
+        }
+        let file = file.trim_matches('"');
+        let text = include(file)?;
+        // These are as before once the file has ended (RFC 1035 §5.1).
+        let before = (self.origin.clone(), self.origin_is_lost, self.owner.clone());
+        if let Some(origin) = origin {
+            (self.origin, self.origin_is_lost) = (origin, false);
+        }
+        let mut entries = self.file(text, include, depth + 1);
+        (self.origin, self.origin_is_lost, self.owner) = before;
+        for entry in &mut entries {
+            match entry {
+                Entry::Record(Record { line: at, .. }, _) | Entry::Comment { line: at, .. } => {
+                    *at = line.number
+                }
+                Entry::Problem { problem, .. } => {
+                    problem.reason = format!("{file}, line {}: {}", problem.line, problem.reason);
+                    problem.line = line.number;
+                }
+            }
+        }
+        Ok(entries)
+    }
+
     /// None for a directive that is obeyed.
     fn entry<'a>(&mut self, line: &Line<'a>) -> Option<Entry<'a>> {
         self.rtype = None;
@@ -197,7 +328,7 @@ impl Reader {
         let mut words = words;
         loop {
             let (word, rest) = words.split_first().ok_or("has no type")?;
-            let upper = word.to_ascii_uppercase();
+            let upper = narrow(word).to_ascii_uppercase();
             match upper.as_str() {
                 "IN" | "CLASS1" if !has_class => has_class = true,
                 "CH" | "CHAOS" | "HS" | "HESIOD" | "CS" => {
@@ -215,6 +346,16 @@ impl Reader {
                 _ if ttl.is_none() && seconds(word).is_some() => ttl = seconds(word),
                 _ => {
                     self.last_ttl = ttl.or(self.last_ttl);
+                    if let Some((rtype, content)) =
+                        by_number::convert(&upper, rest, &|name| self.absolute(name))
+                    {
+                        self.rtype = Some(rtype.clone());
+                        let content = content.ok_or_else(|| {
+                            format!("`{}` is not what {upper} records hold", rest.join(" "))
+                        })?;
+                        let content = self.content(&rtype, &[&content])?;
+                        return Ok((ttl, rtype, content));
+                    }
                     let rtype = types::one_name(&upper).into_owned();
                     self.rtype = types::is_known(&rtype).then(|| rtype.clone());
                     let content = self.content(&rtype, rest)?;

@@ -44,6 +44,7 @@ impl State {
             "AddDomainRecord" => self.add_domain_record(parameters),
             "UpdateDomainRecord" => self.update_domain_record(parameters),
             "SetDomainRecordStatus" => self.set_domain_record_status(parameters),
+            "SetDNSSLBStatus" => self.set_balancing(parameters),
             "UpdateDNSSLBWeight" => self.update_weight(parameters),
             "DeleteDomainRecord" => self.delete_domain_record(parameters),
             _ => Err((
@@ -145,7 +146,11 @@ impl State {
                 "The record has been out of MAX count (90).",
             );
         }
-        let id = self.add(record);
+        let is_balanced = self.records.iter().filter(alike).all(|it| it.is_balanced);
+        let id = self.add(AliRecord {
+            is_balanced,
+            ..record
+        });
         Ok(json!({ "RecordId": id }))
     }
 
@@ -180,11 +185,42 @@ impl State {
         Ok(json!({ "RecordId": self.records[position].id, "Status": status }))
     }
 
+    fn set_balancing(&mut self, parameters: &Parameters) -> Reply {
+        let (zone, is_open) = (
+            self.zone(parameters)?,
+            required(parameters, "Open")? == "true",
+        );
+        let set = (
+            required(parameters, "SubDomain")?,
+            required(parameters, "Type")?,
+            required(parameters, "Line")?,
+        );
+        let is_of_set = |it: &&mut AliRecord| {
+            it.domain == zone
+                && set
+                    == (
+                        format!("{}.{zone}", it.rr),
+                        it.rtype.clone(),
+                        it.line.clone(),
+                    )
+        };
+        let switched = self
+            .records
+            .iter_mut()
+            .filter(is_of_set)
+            .map(|it| it.is_balanced = is_open);
+        Ok(json!({ "Open": is_open, "RecordCount": switched.count() }))
+    }
+
     fn update_weight(&mut self, parameters: &Parameters) -> Reply {
         let position = self.owned(parameters)?;
         let record = &mut self.records[position];
         if !record.enabled {
             return refuse("DomainRecordDisable", "The domain record is disable.");
+        }
+        // The code is a guess.
+        if !record.is_balanced {
+            return refuse("DisableDNSSLB", "Weights are switched off.");
         }
         let Ok(weight @ 1..=100) = required(parameters, "Weight")?.parse() else {
             return refuse("InvalidWeigth", "The weigth value is invalid.");
@@ -274,6 +310,10 @@ fn written(parameters: &Parameters, base: AliRecord) -> Result<AliRecord, Refusa
     let priority = number("Priority");
     if rtype == "MX" && priority.is_none() {
         return refuse("MissingPriority", "An MX record needs a priority.");
+    }
+    // The range is that of the API's metadata, and the code is a guess.
+    if rtype == "MX" && priority.is_some_and(|it| !(1..=50).contains(&it)) {
+        return refuse("InvalidPriority", "The priority is out of range.");
     }
     Ok(AliRecord {
         rr: required(parameters, "RR")?,

@@ -124,6 +124,22 @@ impl Section for Services {
         Ok(normal(&service))
     }
 
+    /// A check gets the name of its service when it is stored.
+    fn inherit(&self, wanted: &mut Fields, stored: &Fields) {
+        let read = |fields: &Fields| {
+            let known = ["zone", "record", "check"]
+                .map(|it| Some((it.to_owned(), fields.get(it)?.clone())));
+            parse_with::<Service>(
+                &known.into_iter().collect::<Option<_>>()?,
+                &json!({"name": "a"}),
+            )
+            .ok()
+        };
+        if let (Some(service), Some(before)) = (read(wanted), read(stored)) {
+            wanted.extend(normal(&service.with_named_check(Some(&before))).remove_entry("check"));
+        }
+    }
+
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
         Box::pin(async move {
             let services = context.state.steering.store.load_services(Stale).await?;

@@ -10,8 +10,9 @@ use portolan_api_types::dns::{ROOT, RecordSpec, RecordsSpec, RecordsView};
 use portolan_consensus::Revision;
 use portolan_dns::ZoneName;
 use portolan_zone_files::{
-    CheckAnswer, CheckedImport, ExportFormat, FileImport, ImportOptions, ImportReport,
-    WorkbookFormat, ZoneSets, from_specs, name_servers, to_specs, write_table, write_zone_file,
+    CheckAnswer, CheckedImport, ExportFormat, FileImport, ImportContext, ImportOptions,
+    ImportReport, WorkbookFormat, ZoneSets, from_specs, lacks_name_servers, name_servers, to_specs,
+    write_table, write_zone_file,
 };
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -72,7 +73,17 @@ async fn import(
     let current = records.get(&zone).await?;
     let (zone, revision) = (&current.zone, current.revision);
     conditions.check(Some(revision))?;
-    let file = read(zone.clone(), bytes, &client, options.clone()).await?;
+    let mut lacks_servers = false;
+    if let Some(provider) = &current.provider {
+        let binding = state
+            .steering
+            .catalogue
+            .bindings
+            .get(provider.as_str())
+            .await?;
+        lacks_servers = lacks_name_servers(&binding.plugin, binding.settings.get("ns"));
+    }
+    let file = read(zone.clone(), bytes, &client, options.clone(), lacks_servers).await?;
     let existing = computed(move || by_key(current.records)).await?;
     let checked = file.check(&existing, |records| check(&state, zone, records, revision));
     let CheckedImport { sets, report } = checked.await?;
@@ -100,6 +111,7 @@ async fn read(
     bytes: Bytes,
     client: &Client,
     options: ImportOptions,
+    lacks_name_servers: bool,
 ) -> Result<FileImport, ApiError> {
     if WorkbookFormat::of(&bytes) == Some(WorkbookFormat::Xls) {
         return Err(ApiError::invalid(
@@ -112,7 +124,11 @@ async fn read(
     let file = computed(move || {
         // The work goes on if the client hangs up.
         let _memory = memory;
-        let file = FileImport::read(&zone, &bytes, &options);
+        let context = ImportContext {
+            lacks_name_servers,
+            include: None,
+        };
+        let file = FileImport::read_in(context, &zone, &bytes, &options);
         file.map_err(|error| ApiError::invalid(format!("cannot import the file: {error}")))
     });
     file.await

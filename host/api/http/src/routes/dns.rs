@@ -32,6 +32,11 @@ pub(super) fn native() -> Vec<Route> {
 fn zones() -> Vec<Route> {
     vec![
         at("/providers/{name}/check").post(dns::check_provider, "Check a provider"),
+        at("/providers/{name}/test")
+            .get(dns::provider_test, "Get the test of a provider")
+            .post(dns::start_provider_test, "Test a provider")
+            .also(|it| it.fails(&[409]))
+            .delete(dns::stop_provider_test, "Stop the test of a provider"),
         at("/zones").get(dns::zones, "List zones").with_handler_deciding(&[Verb::Read]),
         at("/zones/{zone}").delete(dns::remove_zone, "Stop serving a zone"),
         at("/zones/{zone}/records")

@@ -92,6 +92,9 @@ PUT    /api/v1/dns/providers/{name}                           operator admin
 PATCH  /api/v1/dns/providers/{name}                           operator admin
 DELETE /api/v1/dns/providers/{name}                           operator admin
 POST   /api/v1/dns/providers/{name}/check                     operator admin
+GET    /api/v1/dns/providers/{name}/test                      reader operator admin
+POST   /api/v1/dns/providers/{name}/test                      operator admin
+DELETE /api/v1/dns/providers/{name}/test                      operator admin
 DELETE /api/v1/dns/zones/{zone}                               operator admin
 GET    /api/v1/dns/zones/{zone}/records                       reader operator admin
 PUT    /api/v1/dns/zones/{zone}/records                       operator admin

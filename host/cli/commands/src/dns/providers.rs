@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::joined;
 use super::provider_access::AccessFlags;
 use super::provider_changes::{ProviderChanges, host};
+use super::provider_test::TestArguments;
 use super::secrets::CredentialFlags;
 use crate::resource::{self, SetArguments};
 use crate::table::{json_text, labelled_table, table};
@@ -79,6 +80,8 @@ pub enum ProviderCommand {
         #[arg(value_name = "NAME", value_parser = BindingName::parse)]
         name: BindingName,
     },
+    /// Run the conformance suite through an account, at names below portolan-test in one of its zones
+    Test(TestArguments),
     /// Delete an account
     Delete {
         /// The account
@@ -129,6 +132,7 @@ impl Run for ProviderCommand {
             Self::AddZone { name, zone } => bind(session, zone, &name).await,
             Self::RemoveZone { name, zone, force } => unbind(session, &zone, &name, force).await,
             Self::Check { name } => check(session, &name).await,
+            Self::Test(arguments) => arguments.run(session).await,
             Self::Delete { name, force } => {
                 resource::delete::<ProviderResource>(session, name.as_str(), Force { force }).await
             }

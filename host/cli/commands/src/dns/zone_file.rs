@@ -4,6 +4,7 @@
 
 mod export;
 mod import;
+mod included;
 mod set;
 
 use std::path::PathBuf;

@@ -51,7 +51,10 @@ async fn present<D: Daemon>(
 ) -> Result<String, GatewayError> {
     let challenge = challenge(&headers, &body)?;
     solver.present(&challenge).await?;
-    Ok(logged(format!("challenge presented at {}", challenge.name)))
+    Ok(logged(
+        &format!("challenge presented at {}", challenge.name),
+        &challenge,
+    ))
 }
 
 async fn cleanup<D: Daemon>(
@@ -61,13 +64,16 @@ async fn cleanup<D: Daemon>(
 ) -> Result<String, GatewayError> {
     let challenge = challenge(&headers, &body)?;
     solver.cleanup(&challenge).await?;
-    Ok(logged(format!("challenge removed from {}", challenge.name)))
+    Ok(logged(
+        &format!("challenge removed from {}", challenge.name),
+        &challenge,
+    ))
 }
 
-/// Logs what was done, and returns it as the body of the answer.
-fn logged(done: String) -> String {
-    log(&done);
-    done + "\n"
+/// Logs what was done, and returns it as the body of the answer. acme.sh looks for the quoted value in that.
+fn logged(done: &str, challenge: &Challenge) -> String {
+    log(done);
+    format!("{done}: {}\n", challenge.content)
 }
 
 fn challenge(headers: &HeaderMap, body: &[u8]) -> Result<Challenge, GatewayError> {

@@ -109,7 +109,7 @@ pub(super) fn parse_all<T, All: FromIterator<T>>(
 fn from_plugin(record: DnsRecord) -> Option<Record> {
     Some(Record {
         key: RecordKey {
-            name: DomainName::parse(&record.name).ok()?,
+            name: DomainName::parse_plain(&record.name).ok()?,
             rtype: RecordType::parse(&record.rtype).ok()?,
             line: LineCode::parse(&record.line).ok()?,
             set_id: SetId::none(),

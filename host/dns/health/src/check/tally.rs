@@ -63,6 +63,13 @@ impl Tally {
         }
     }
 
+    /// Takes a target without a state for down, because the addresses before it were. One success still makes it up.
+    pub fn presume_down(&mut self, at_ms: u64) {
+        if self.state == TargetState::Unknown && self.inabilities == 0 {
+            (self.state, self.since_ms) = (TargetState::Down, at_ms);
+        }
+    }
+
     /// The state in which this member sees the target.
     pub fn state(&self) -> TargetState {
         self.state

@@ -1,5 +1,8 @@
 //! Record sets on a service in memory, which spells contents its own way and has tiny pages.
 
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
 use parking_lot::Mutex;
 use proptest::prelude::*;
 
@@ -186,10 +189,88 @@ async fn the_suite_leaves_a_live_zone_as_it_was() {
             fault: Some((fails_at, ProviderError::Quota("full".into()))),
             ..State::default()
         })));
-        let broken = suite::run_live(&provider, &zone()).await.unwrap_err();
+        let broken = suite::run_live(&provider, &zone(), suite::Place::Zone, &|| false)
+            .await
+            .unwrap_err();
         assert_eq!(broken.step, step, "{broken}");
         assert_eq!(provider.service.0.lock().records, records);
     }
+}
+
+#[tokio::test]
+async fn a_zone_in_use_is_as_before_wherever_the_suite_is_stopped() {
+    let names = [
+        "@ TXT",
+        "suite-room A",
+        "portolan-test A",
+        "www.portolan-test A",
+    ];
+    let of = |(id, name)| Record {
+        key: key(name),
+        ..record(1_000 + id, 600, 1)
+    };
+    let records = Vec::from_iter(names.into_iter().enumerate().map(of));
+    for writes in (0..).step_by(7) {
+        let left_behind = of((9, "suite-a.portolan-test A"));
+        let provider = RecordSets::new(Service(Mutex::new(State {
+            records: [&records[..], &[left_behind]].concat(),
+            ..State::default()
+        })));
+        let asked = AtomicUsize::new(0);
+        let is_stopped = || asked.fetch_add(1, Relaxed) >= writes;
+        let result = suite::run_live(&provider, &zone(), suite::Place::Subtree, &is_stopped).await;
+        assert_eq!(provider.service.0.lock().records, records);
+        match result {
+            Ok(_) => return assert!(writes > 40, "{writes}"),
+            Err(broken) => assert_eq!(broken.message, "it was stopped"),
+        }
+    }
+}
+
+/// It has one error for all that it refuses.
+struct Vague(Service);
+
+fn blurred(error: ProviderError) -> ProviderError {
+    match error {
+        ProviderError::NotFound(_) | ProviderError::Conflict(_) => {
+            ProviderError::Invalid("error 20001".into())
+        }
+        error => error,
+    }
+}
+
+#[async_trait]
+impl RecordService for Vague {
+    async fn describe(&self) -> Result<Description, ProviderError> {
+        self.0.describe().await
+    }
+
+    async fn zones(&self) -> Result<Vec<ZoneName>, ProviderError> {
+        self.0.zones().await
+    }
+
+    async fn list(
+        &self,
+        zone: &ZoneName,
+        name: Option<&DomainName>,
+        cursor: Option<&str>,
+    ) -> Result<Page, ProviderError> {
+        self.0.list(zone, name, cursor).await.map_err(blurred)
+    }
+
+    async fn objections(&self, records: &[Record]) -> Result<Vec<Option<String>>, ProviderError> {
+        self.0.objections(records).await
+    }
+
+    async fn write(&self, zone: &ZoneName, step: &Step) -> Result<(), ProviderError> {
+        self.0.write(zone, step).await.map_err(blurred)
+    }
+}
+
+#[tokio::test]
+async fn a_service_with_vague_refusals_keeps_the_contract() {
+    let provider = RecordSets::new(Vague(Service::default()));
+    suite::run(&provider, &zone()).await.unwrap();
 }
 
 #[tokio::test]

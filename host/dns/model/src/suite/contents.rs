@@ -1,6 +1,6 @@
 //! Names, types and contents of every kind.
 
-use super::{Broken, Checked, Report, Suite, broken, change, ensure};
+use super::{Broken, Checked, Place, Report, Suite, broken, change, ensure};
 use crate::{DomainName, ProviderError, RecordSet, ZoneName};
 
 /// A content of each type except A, as it reads back.
@@ -78,7 +78,7 @@ impl Suite<'_> {
         // its work.
         let name = if rtype == "ALIAS" { "@" } else { "suite-type" };
         let set = self.set(name, rtype, &[content])?;
-        if !self.caps.holds(&set.key.rtype) {
+        if !self.caps.holds(&set.key.rtype) || name == "@" && self.place == Place::Subtree {
             return Ok(());
         }
         let read = self.create(STEP, &set).await?;
@@ -175,7 +175,7 @@ impl Suite<'_> {
     pub(super) async fn says_what_is_not_there(&self) -> Checked {
         const STEP: &str = "says what is not there";
         // The embedded server's zones are created when they are first read.
-        if !self.provider.is_remote() {
+        if !self.provider.is_remote() || self.place == Place::Subtree {
             return Ok(());
         }
         let zone = ZoneName::parse(NO_ZONE).map_err(|error| broken(STEP, error))?;

@@ -74,8 +74,24 @@ impl Suite<'_> {
         if !self.caps.features.weights {
             return self.refuses(STEP, &set).await;
         }
+        let normal = self.try_normal(STEP, std::slice::from_ref(&set)).await?;
+        if normal
+            .iter()
+            .flatten()
+            .any(|it| it.data.values.iter().any(|it| it.weight.is_none()))
+        {
+            return Err(broken(
+                STEP,
+                format!("{} loses its weights in {normal:?}", set.key),
+            ));
+        }
         self.create(STEP, &set).await?;
         set.data.values[0].weight = Some(5);
+        self.replace(STEP, &set).await?;
+        // As when a site is drained, and returns.
+        let returning = set.data.values.remove(0);
+        self.replace(STEP, &set).await?;
+        set.data.values.push(returning);
         self.replace(STEP, &set).await?;
         self.clear(STEP, &set.key).await
     }

@@ -4,7 +4,12 @@ use std::io::{self, IoSlice, IoSliceMut};
 use std::net::IpAddr;
 use std::os::fd::AsRawFd as _;
 
-use nix::sys::socket::{MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg, sendmmsg};
+use nix::cmsg_space;
+use nix::libc::{in_pktinfo, in6_pktinfo};
+use nix::sys::socket::{
+    ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg,
+    sendmmsg,
+};
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
@@ -12,11 +17,49 @@ const AT_ONCE: usize = 32;
 /// The longest query that is read. A query has one question and an OPT.
 const LONGEST_QUERY: usize = 4096;
 
+/// The address that a query was sent to, as a socket reports it that listens on all addresses.
+#[derive(Clone, Copy, PartialEq)]
+enum Asked {
+    V4(in_pktinfo),
+    V6(in6_pktinfo),
+}
+
+impl Asked {
+    /// The routes choose the interface of the response.
+    fn of(message: ControlMessageOwned) -> Option<Self> {
+        match message {
+            ControlMessageOwned::Ipv4PacketInfo(info) => Some(Self::V4(in_pktinfo {
+                ipi_ifindex: 0,
+                ..info
+            })),
+            ControlMessageOwned::Ipv6PacketInfo(info) => Some(Self::V6(in6_pktinfo {
+                ipi6_ifindex: 0,
+                ..info
+            })),
+            _ => None,
+        }
+    }
+
+    /// What makes it the sender of a datagram, and room for exactly that.
+    fn as_sender(&self) -> (ControlMessage<'_>, Vec<u8>) {
+        match self {
+            Self::V4(info) => (
+                ControlMessage::Ipv4PacketInfo(info),
+                cmsg_space!(in_pktinfo),
+            ),
+            Self::V6(info) => (
+                ControlMessage::Ipv6PacketInfo(info),
+                cmsg_space!(in6_pktinfo),
+            ),
+        }
+    }
+}
+
 /// The queries that have arrived together, and their responses.
 pub(super) struct Datagrams {
     queries: Vec<u8>,
-    /// The length and the sender of each.
-    received: Vec<(usize, Option<SockaddrStorage>)>,
+    /// The length, the sender and the receiver of each.
+    received: Vec<(usize, Option<SockaddrStorage>, Option<Asked>)>,
     responses: [Vec<u8>; AT_ONCE],
 }
 
@@ -34,7 +77,7 @@ impl Datagrams {
         self.received.clear();
         self.responses.iter_mut().for_each(Vec::clear);
         let receive = || {
-            let mut headers = MultiHeaders::preallocate(AT_ONCE, None);
+            let mut headers = MultiHeaders::preallocate(AT_ONCE, Some(cmsg_space!(in6_pktinfo)));
             let buffers = self.queries.chunks_mut(LONGEST_QUERY);
             let mut buffers: Vec<_> = buffers.map(|it| [IoSliceMut::new(it)]).collect();
             let all = recvmmsg(
@@ -44,7 +87,10 @@ impl Datagrams {
                 MsgFlags::empty(),
                 None,
             )?;
-            self.received.extend(all.map(|it| (it.bytes, it.address)));
+            self.received.extend(all.map(|it| {
+                let asked = it.cmsgs().ok().and_then(|mut all| all.find_map(Asked::of));
+                (it.bytes, it.address, asked)
+            }));
             Ok(())
         };
         socket.async_io(Interest::READABLE, receive).await
@@ -55,40 +101,45 @@ impl Datagrams {
         let queries = self.received.iter().zip(self.queries.chunks(LONGEST_QUERY));
         queries
             .zip(&mut self.responses)
-            .filter_map(|(((length, sender), query), response)| {
+            .filter_map(|(((length, sender, _), query), response)| {
                 Some((query.get(..*length)?, address(sender.as_ref()?)?, response))
             })
     }
 
     /// Sends the responses that are not empty. One that cannot be sent does not hold the others back.
     pub(super) async fn send(&self, socket: &UdpSocket) {
-        let all = self.responses.iter().zip(&self.received);
-        let (responses, receivers): (Vec<_>, Vec<_>) = all
-            .filter(|(response, _)| !response.is_empty())
-            .map(|(response, (_, sender))| ([IoSlice::new(response)], *sender))
-            .unzip();
-        let mut done = 0;
-        while done < responses.len() {
-            let send = || {
-                let mut headers = MultiHeaders::preallocate(responses.len() - done, None);
-                let (rest, to) = (&responses[done..], &receivers[done..]);
-                Ok(sendmmsg(
-                    socket.as_raw_fd(),
-                    &mut headers,
-                    rest,
-                    to,
-                    [],
-                    MsgFlags::empty(),
-                )?
-                .count())
-            };
-            done += socket
-                .async_io(Interest::WRITABLE, send)
-                .await
-                .unwrap_or_else(|error| {
-                    tracing::debug!(%error, "a dns answer could not be sent");
-                    1
-                });
+        let mut all = Vec::from_iter(self.responses.iter().zip(&self.received));
+        all.retain(|(response, _)| !response.is_empty());
+        // One call has one sender.
+        for batch in all.chunk_by(|(_, one), (_, other)| one.2 == other.2) {
+            let (responses, receivers): (Vec<_>, Vec<_>) = batch
+                .iter()
+                .map(|(response, (_, sender, _))| ([IoSlice::new(response)], *sender))
+                .unzip();
+            let mut done = 0;
+            while done < responses.len() {
+                let send = || {
+                    let (sender, room) = batch[0].1.2.as_ref().map(Asked::as_sender).unzip();
+                    let mut headers = MultiHeaders::preallocate(responses.len() - done, room);
+                    let (rest, to) = (&responses[done..], &receivers[done..]);
+                    Ok(sendmmsg(
+                        socket.as_raw_fd(),
+                        &mut headers,
+                        rest,
+                        to,
+                        sender.as_slice(),
+                        MsgFlags::empty(),
+                    )?
+                    .count())
+                };
+                done += socket
+                    .async_io(Interest::WRITABLE, send)
+                    .await
+                    .unwrap_or_else(|error| {
+                        tracing::debug!(%error, "a dns answer could not be sent");
+                        1
+                    });
+            }
         }
     }
 }

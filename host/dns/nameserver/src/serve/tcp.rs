@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::select_all;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -48,7 +49,7 @@ fn evict(open: &mut HashMap<Id, Open>) {
 /// Answers queries until `shutdown`.
 pub(crate) async fn serve(
     shared: Arc<Shared>,
-    listener: TcpListener,
+    listeners: Vec<TcpListener>,
     shutdown: &CancellationToken,
 ) {
     let mut connections = JoinSet::new();
@@ -65,7 +66,7 @@ pub(crate) async fn serve(
                 }
             }
             // An evicted connection holds its descriptor until its task has ended.
-            accepted = listener.accept(), if connections.len() <= limit => match accepted {
+            accepted = accept(&listeners), if connections.len() <= limit => match accepted {
                 Ok((stream, client)) => {
                     if open.len() >= limit {
                         evict(&mut open);
@@ -82,6 +83,12 @@ pub(crate) async fn serve(
             }
         }
     }
+}
+
+async fn accept(listeners: &[TcpListener]) -> io::Result<(TcpStream, SocketAddr)> {
+    select_all(listeners.iter().map(|it| Box::pin(it.accept())))
+        .await
+        .0
 }
 
 async fn connection(

@@ -73,10 +73,10 @@ fn types_at(
 ) -> (Denied, Vec<RecordType>) {
     let mut types = match zone.find(apex, name, question.rtype) {
         Found::Missing => vec![NXNAME],
-        Found::Empty => Vec::new(),
+        Found::Empty | Found::Redirected(..) => Vec::new(),
         Found::Node(node) | Found::Wildcard(_, node) | Found::Cut(_, node) => {
             let mut types = Vec::from_iter(node.types_on_all_lines());
-            if types.contains(&NS) {
+            if types.contains(&NS) && *name != apex.origin {
                 types.retain(|rtype| matches!(rtype, NS | DS));
                 return (Denied::Delegation, types);
             }

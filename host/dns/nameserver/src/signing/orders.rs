@@ -7,12 +7,12 @@ use portolan_consensus::Consistency::{self, Linearizable};
 use portolan_consensus::documents::{
     DocumentError, Documents, PutDocument as _, Stored, until_settled,
 };
-use portolan_consensus::{Feature, Member, Space, Txn};
-use portolan_dns::ZoneName;
+use portolan_consensus::{Feature, Member, Scan, Space, Txn};
+use portolan_dns::{DomainName, ZoneName};
 use portolan_dnssec::{DnssecError, Parents, SigningView, ZoneKey, ZoneKeys};
 use portolan_types::{Revision, now_ms};
 
-use crate::documents::{ZoneDocument, zone_key};
+use crate::documents::{ZoneDocument, sets_at, zone_key};
 use crate::options::Options;
 
 const MOST_PARENT_SERVERS: usize = 16;
@@ -101,6 +101,16 @@ impl ZoneSigning {
 
     /// Begins to replace the zone's key.
     pub async fn roll(&self, zone: &ZoneName) -> Result<SigningView, DnssecError> {
+        let others = format!("{}DNSKEY/", sets_at(zone, &DomainName::apex(zone)));
+        let others = self
+            .member
+            .scan(Space::Steering, Scan::prefix(others), Linearizable);
+        if !others.await.map_err(DocumentError::from)?.items.is_empty() {
+            return Err(DnssecError::Conflict(format!(
+                "{zone} has another signer, which would not publish the new key in time; remove the DNSKEY records of \
+                 the zone first"
+            )));
+        }
         self.change(zone, |keys| {
             // Operators and validators tell keys apart by their tags.
             let mut key = self.draw(zone)?;

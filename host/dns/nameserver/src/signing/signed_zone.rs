@@ -3,10 +3,11 @@
 use std::sync::{Arc, OnceLock};
 
 use hickory_proto::op::Message;
-use hickory_proto::rr::{RData, Record, RecordType};
-use portolan_dns::ZoneName;
+use hickory_proto::rr::{Name, RData, Record, RecordType};
+use portolan_dns::{LineCode, ZoneName};
 use portolan_dnssec::{SignatureCache, Signer, ZoneKeys};
 
+use crate::node::Node;
 use crate::server_keys::ServerKeys;
 
 /// The keys of a zone.
@@ -25,8 +26,22 @@ impl SignedZone {
     }
 
     /// The zone's DNSKEY, CDS or CDNSKEY records, which may be none. None for any other type.
-    pub(crate) fn records(&self, rtype: RecordType) -> Option<Vec<RData>> {
-        self.keys.records(&self.name, rtype)
+    ///
+    /// Records of these types at the `apex` are those of other signers (RFC 8901 §2.1.2), and join ours.
+    pub(crate) fn records(&self, rtype: RecordType, apex: Option<&Node>) -> Option<Vec<RData>> {
+        let mut ours = self.keys.records(&self.name, rtype)?;
+        let theirs = apex.and_then(|it| it.get(&LineCode::default_line(), rtype));
+        let theirs = theirs.map_or_else(Vec::new, |it| it.all(&Name::root()));
+        // A parent that followed our records alone would remove the DS of the others.
+        if rtype != RecordType::DNSKEY
+            && apex.is_some_and(|it| it.has(RecordType::DNSKEY))
+            && (theirs.is_empty() || self.keys.is_ending())
+        {
+            ours.clear();
+        }
+        ours.retain(|data| theirs.iter().all(|it| it.data != *data));
+        ours.extend(theirs.into_iter().map(|it| it.data));
+        Some(ours)
     }
 
     /// What a response needs to be signed later. None if this member cannot open the keys.
@@ -76,7 +91,13 @@ impl Unsigned {
         let mut signed = Vec::new();
         for set in records.chunk_by(are_one_set) {
             signed.extend_from_slice(set);
-            if is_ours(set[0].record_type()) {
+            // Validators derive the CNAME below a DNAME themselves (RFC 6672 §5.3.1).
+            let redirects = |it: &Record| {
+                it.record_type() == RecordType::DNAME
+                    && it.name != set[0].name
+                    && it.name.zone_of(&set[0].name)
+            };
+            if is_ours(set[0].record_type()) && !records.iter().any(redirects) {
                 signed.extend(self.signer.sign(set, self.now, &self.cache)?);
             }
         }

@@ -12,6 +12,7 @@ fn catalog() -> Catalog {
         "@ A 192.0.2.1",
         "@ MX 10 mail",
         "mail A 192.0.2.25",
+        "ns A 192.0.2.54",
         "www A 192.0.2.80",
         "www A@CT 192.0.2.81",
         "www TXT all",

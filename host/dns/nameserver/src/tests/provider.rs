@@ -137,7 +137,7 @@ async fn each_change_has_its_own_result() {
             "www.example.com A exists",
         ),
         (bad("x A 192.0.2.1", "not an address"), "not an IPv4"),
-        (set(&zone(), "@ NS ns.example.net"), "settings.ns"),
+        (set(&zone(), "@ NS@CT ns.example.net"), "the same"),
         (set(&zone(), "@ CNAME a.example.net"), "cannot be a CNAME"),
         (
             set(&zone(), "sub NS@CT ns.example.net"),

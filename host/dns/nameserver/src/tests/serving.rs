@@ -31,7 +31,7 @@ struct Served {
 
 fn options() -> Options {
     Options {
-        listen: Some((Ipv4Addr::LOCALHOST, 0).into()),
+        listen: Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()),
         rate: RateOptions {
             answers_per_second: 0,
             ..RateOptions::default()
@@ -399,7 +399,7 @@ async fn what_keeps_it_from_starting_is_named() {
     let taken = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = taken.local_addr().unwrap();
     let listen = Options {
-        listen: Some(address),
+        listen: Some(address.into()),
         ..options()
     };
     let error = start(listen).await.err().unwrap();

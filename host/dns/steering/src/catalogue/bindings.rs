@@ -2,6 +2,7 @@
 
 mod access;
 mod check;
+mod conformance;
 mod credentials;
 mod served;
 mod signed;

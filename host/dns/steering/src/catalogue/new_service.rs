@@ -13,6 +13,7 @@ use super::{Services, check_level};
 impl Services {
     /// Has `txn` create a service. The caller sees to it that its sites exist, and that no fixed records are in its way.
     pub async fn create_in(&self, txn: Txn, service: &Service) -> Result<Txn, SteeringError> {
+        let service = &service.clone().with_named_check(None);
         check_level(&self.store.member, "update_only", service.update_only)?;
         for field in service.choice_fields() {
             check_level(&self.store.member, field, true)?;

@@ -233,6 +233,7 @@ impl Services {
         service: Service,
     ) -> Result<ServiceView, SteeringError> {
         let before = current.as_ref().map(|it| &it.document);
+        let service = service.with_named_check(before);
         self.check(&service, before).await?;
         let key = keys::service(&service.name);
         let txn = put_if(key, revision_of(&current), &service);

@@ -8,7 +8,7 @@ use portolan_dns::{
     ZoneName, decide, leave_out_paused, normalize,
 };
 use portolan_lines::mirror_limits;
-use portolan_lines::{Composed, Served, Site, ZoneContext, fit, use_cnames};
+use portolan_lines::{Composed, Served, Site, ZoneContext, fit, spare_unmanaged_names, use_cnames};
 use portolan_steering_store::{SteeringError, SteeringSnapshot};
 use portolan_types::now_ms;
 
@@ -50,6 +50,7 @@ impl Comparer<'_> {
             sites.filter(|it| it.priority(&default).is_some()).collect();
         let line_map = provider.line_map();
         line_map.add_aliases(&mut observed.sets);
+        spare_unmanaged_names(&mut composed.desired, observed, owned);
         let context = ZoneContext {
             observed,
             owned,

@@ -32,7 +32,7 @@ use super::Reconciler;
 use super::gauges::ZoneGauges;
 use super::round::{NextRound, Round};
 use super::zone_memory::ZoneMemory;
-use crate::planner::NodesUnknown;
+use crate::planner::{NodesUnknown, is_below_wildcard};
 
 /// How long running rounds may take to end when the leadership or the daemon ends. A change that is cut off
 /// after that is an intent without an outcome, which the next leader completes.
@@ -226,6 +226,11 @@ impl Scheduler {
             document(DesiredSets::PREFIX).or_else(|| document(ServicesAt::PREFIX))
         {
             self.name_due(&zone, &name, Priority::Change);
+            for above in name.ancestors_in(&zone) {
+                if is_below_wildcard(&self.reconciler.store, &zone, &above) {
+                    self.name_due(&zone, &above, Priority::Change);
+                }
+            }
         } else if let Some(zone) = zone(keys::SERVES) {
             self.bindings_changed(&zone, event);
         } else if let Some(zone) = key.strip_prefix(keys::APPLY) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use portolan_dns::{Action, Desired, DnsProvider as _, DomainName, ServiceName, at_name};
+use portolan_dns::{Action, Desired, DomainName, ServiceName, at_name};
 use portolan_steering_store::{Scope, ZoneCopy};
 use portolan_types::MemberId;
 use portolan_verify::{AddressSets, Expected};
@@ -147,11 +147,10 @@ impl Inboxes {
             // A watch that is left from when verification was on forgets the zone, and withdraws its findings.
             return self.reset(copy);
         }
-        let is_local = !survey.provider.is_remote();
         let mut read = expected(survey, made.clone());
         self.samples.offer(survey, began, &read, made);
-        // A zone of plain records is as dead as any other if no member answers for it.
-        if is_whole && is_local && read.is_empty() && survey.has_records {
+        // A zone of plain records is as dead as any other if no member answers for it, or resolvers reject it.
+        if is_whole && read.is_empty() && survey.has_records {
             let apex = DomainName::apex(&copy.zone);
             read.insert(apex.clone(), Expected::nothing_at(apex));
         }

@@ -7,7 +7,7 @@ use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_dns::{BindingName, DnsProvider as _, DomainName, ZoneName};
 use portolan_lines::Service;
 use portolan_steering_store::{Scope, SteeringError, ZoneCopy, keys, zone_name};
-use portolan_verify::{Expected, NameReport};
+use portolan_verify::{Expected, NameReport, Verdict};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep_until;
@@ -62,6 +62,14 @@ impl ZoneVerifier {
                 zones.entry(service.zone).or_default().insert(own);
             }
         }
+        // A zone without services is listed only if something is wrong with it as a whole.
+        let (served, _) = self.store.names(keys::SERVES, Stale).await?;
+        for served in served.iter().filter_map(|it| ZoneName::parse(it).ok()) {
+            let is_named = name.is_none() || domain.as_ref().is_some_and(|it| it.is_apex(&served));
+            if is_named && zone.as_ref().is_none_or(|zone| *zone == served) {
+                zones.entry(served).or_default();
+            }
+        }
         if let Some(name) = name.filter(|_| zones.is_empty()) {
             return Err(SteeringError::NotFound(format!(
                 "no service has {name:?} as its name, domain name or zone; GET /api/v1/dns/services lists them"
@@ -73,7 +81,7 @@ impl ZoneVerifier {
             .or(zones.keys().next().filter(|_| name.is_some()));
         let provider = copies.provider(provider, named)?;
         let (copies, zones) = (copies.select(zones.keys(), provider.as_ref()), &zones);
-        let zones = stream::iter(copies).map(|active| async move {
+        let verified = stream::iter(copies).map(|active| async move {
             let names = zones.get(&active.copy.zone).cloned().unwrap_or_default();
             let mut verification = Verification {
                 zone: active.copy.zone.clone(),
@@ -90,7 +98,12 @@ impl ZoneVerifier {
             }
             verification
         });
-        Ok(zones.buffered(ZONES_AT_ONCE).collect().await)
+        let mut all: Vec<Verification> = verified.buffered(ZONES_AT_ONCE).collect().await;
+        all.retain(|it| {
+            let is_plain = zones.get(&it.zone).is_some_and(BTreeSet::is_empty);
+            !is_plain || name.is_some() || it.names.iter().any(|it| it.verdict != Verdict::Right)
+        });
+        Ok(all)
     }
 
     async fn verify_zone(
@@ -107,6 +120,12 @@ impl ZoneVerifier {
             return Ok(());
         }
         let is_local = !self.connections.connect(name, binding)?.is_remote();
+        if names.is_empty() {
+            let servers = self.find_servers(&copy.zone, &held, is_local, false).await;
+            let apex = [Expected::nothing_at(DomainName::apex(&copy.zone))];
+            verification.names = self.verifier.verify(&servers, &apex, true).await.0;
+            return Ok(());
+        }
         // Each name costs a request, and the whole zone often no more.
         let scope = match names.len() {
             1 => Scope::Names(names.clone()),

@@ -1,6 +1,7 @@
 //! What the cells of a table say, as vendors write them and as spreadsheets save them again.
 
 use portolan_dns::RecordType;
+use portolan_rdata::narrow;
 use portolan_tables::Cell;
 
 /// With these, a cell is a formula or a number to a spreadsheet.
@@ -72,16 +73,23 @@ pub(super) fn is_on(text: &str) -> Result<bool, String> {
     }
 }
 
+/// `6.00E+02`. Usual values from 100,000 on have lost digits in this form: a week becomes `6.05E+05`.
+fn scientific(text: &str) -> Option<u32> {
+    let number: f64 = text
+        .contains("E+")
+        .then(|| text.replace(',', ".").parse().ok())??;
+    (number.fract() == 0.0 && (0.0..1e5).contains(&number)).then_some(number as u32)
+}
+
 /// Also `600.0`, `600,00` and `86,400`. `3.000` is refused: it is 3 in one country and 3000 in another.
 pub(super) fn whole_number(text: &str) -> Result<u32, String> {
-    // A Chinese input method can type digits of full width.
-    let narrow = String::from_iter(text.chars().map(|it| match it {
-        '０'..='９' => char::from(b'0' + (u32::from(it) - u32::from('０')) as u8),
-        other => other,
-    }));
+    let narrow = narrow(text);
+    if let Some(number) = scientific(&narrow) {
+        return Ok(number);
+    }
     let whole = match narrow.rsplit_once(['.', ',']) {
         Some((whole, zeros)) if zeros.len() != 3 && zeros.bytes().all(|it| it == b'0') => whole,
-        _ => narrow.as_str(),
+        _ => &narrow,
     };
     let groups = whole.split([',', ' ', '\'', '\u{a0}', '\u{202f}']);
     let is_grouped = groups.clone().skip(1).all(|group| group.len() == 3);
@@ -94,6 +102,9 @@ pub(super) fn whole_number(text: &str) -> Result<u32, String> {
 
 /// A number of seconds, or a time as the consoles show it: `10分钟`, `1 hour`.
 pub(super) fn seconds(text: &str) -> Result<i64, String> {
+    if let Some(number) = scientific(text) {
+        return Ok(number.into());
+    }
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
     let factor = match unit.to_lowercase().trim_end_matches("(s)") {
         "" | "秒" | "s" | "sec" | "second" | "seconds" => Some(1),

@@ -96,7 +96,9 @@ impl RowReader<'_> {
             return Ok(RowMeaning::ProvidersOwn(rtype));
         }
         let was_cname = rtype.is("CNAME") && name.is_apex(zone);
-        let line = self.optional(Column::Line, |text| self.line(text))?;
+        let line = self.optional(Column::Line, |text| {
+            self.line(&portolan_rdata::narrow(text))
+        })?;
         let set_id = self.optional(Column::SetId, |text| Ok(SetId::parse(text)?))?;
         let mut spec = RecordSpec {
             name: name.to_string(),

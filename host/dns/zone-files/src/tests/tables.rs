@@ -170,7 +170,8 @@ lost";
         ("host,name,type,value", "the columns A and B mean the same"),
         ("name,type,value\n", "no record found"),
         ("<html>", "HTML or XML"),
-        ("{\"ResourceRecordSets\": []}", "not an export of Portolan"),
+        ("{\"ResourceRecordSets\": []}", "no record found"),
+        ("{\"result\": []}", "not an export of Portolan"),
         (
             "{\"zone\": \"example.org\", \"records\": []}",
             "those of example.org",

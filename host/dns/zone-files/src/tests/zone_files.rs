@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::{begin_with, listed, zone};
 use crate::file_records::FileRecords;
 use crate::merge::merge;
-use crate::read::{ReadOptions, read_file};
+use crate::read::{ImportContext, ReadOptions, read_file};
 use crate::{DesiredSet, ZoneDiff, ZoneSets, write_table, write_zone_file as write};
 
 /// The file, and the desired sets after its import.
@@ -15,7 +15,7 @@ fn import(existing: &ZoneSets, text: &str, line: &str, replace: bool) -> (FileRe
         line: &LineCode::parse(line).unwrap(),
         with_ns: false,
     };
-    let file = read_file(text.as_bytes(), options).unwrap();
+    let file = read_file(text.as_bytes(), options, ImportContext::default()).unwrap();
     let sets = merge(existing, &file, options, replace).sets;
     (file, sets)
 }

@@ -20,6 +20,7 @@ pub(super) const NOT_DESIRED: &str = "managed by the provider";
 
 const LINE: &str = "on the line ";
 const OFF: &str = "switched off";
+const IDLE: &str = "never answered";
 const OWN_TYPE: &str = "the provider's own type";
 const WEIGHT: &str = "weight ";
 const SET_ID: &str = "set_id ";
@@ -30,6 +31,8 @@ const ADOPT: &str = "adopt true";
 pub(super) struct Marks {
     pub(super) line: Option<String>,
     pub(super) is_off: bool,
+    /// Whether it has the weight 0 beside values that have more.
+    pub(super) is_idle: bool,
     pub(super) has_own_type: bool,
     pub(super) weight: Option<u32>,
     pub(super) set_id: Option<String>,
@@ -49,6 +52,7 @@ impl Marks {
         let marks = [
             line,
             self.is_off.then(|| OFF.to_owned()),
+            self.is_idle.then(|| IDLE.to_owned()),
             self.has_own_type.then(|| OWN_TYPE.to_owned()),
             self.weight.map(|weight| format!("{WEIGHT}{weight}")),
             (self.set_id.as_ref()).map(|id| format!("{SET_ID}{}", json!(id))),
@@ -76,7 +80,7 @@ impl Marks {
     }
 
     fn hide_the_record(&self) -> bool {
-        self.line.is_some() || self.is_off || self.has_own_type
+        self.line.is_some() || self.is_off || self.is_idle || self.has_own_type
     }
 
     /// The marks at the front, each followed by `end`, and the rest.
@@ -99,6 +103,7 @@ impl Marks {
         let (mark, rest) = text.split_once(end)?;
         match mark {
             OFF => self.is_off = true,
+            IDLE => self.is_idle = true,
             OWN_TYPE => self.has_own_type = true,
             ADOPT => self.adopt = true,
             _ => self.weight = Some(mark.strip_prefix(WEIGHT)?.parse().ok()?),

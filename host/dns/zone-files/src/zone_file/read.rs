@@ -5,29 +5,78 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_dns::{
     DomainName, LineCode, RecordKey, RecordType, RecordValue, SetId, Ttl, canonical,
 };
-use portolan_rdata::is_made_by_servers;
-use portolan_rdata::zonefile::{Entry, Record, entries};
+use portolan_rdata::zonefile::{Entry, Record, entries_including};
+use portolan_rdata::{is_made_by_servers, plain_spaces};
 
 use super::marks::{HEADER, Marks, NOT_DESIRED, commented_record, resembles_marks};
 use super::vendors::{self, AUTOMATIC, AUTOMATIC_SECONDS};
 use crate::DesiredSet;
 use crate::file_records::{FileRecords, FileSet};
 use crate::note::{Place, RepeatedNotes};
-use crate::read::ReadOptions;
+use crate::read::{ImportContext, ReadOptions};
+
+/// ZONEMD. The digest of a zone is wrong once anything in it has changed.
+const ZONE_DIGEST: &str = "TYPE63";
+/// BIND notes in these how far it has signed a zone.
+const SIGNING_STATE: &str = "TYPE65534";
 
 /// Reads a file.
-pub(crate) fn read_zone_file(text: &str, options: ReadOptions<'_>) -> FileRecords {
-    let entries = entries(text, options.zone.as_str());
+pub(crate) fn read_zone_file(
+    text: &str,
+    options: ReadOptions<'_>,
+    context: ImportContext<'_>,
+) -> FileRecords {
+    let text = plain_spaces(text);
+    let include = |file: &str| match context.include {
+        Some(include) => include(file),
+        None => Err("is followed only by `portolan dns zone import`".to_owned()),
+    };
+    let entries = entries_including(&text, options.zone.as_str(), &include);
+    read_entries(entries, Place::Line, options, context)
+}
+
+/// Reads the entries of a file. `place` says what their numbers count.
+pub(crate) fn read_entries(
+    entries: Vec<Entry<'_>>,
+    place: fn(usize) -> Place,
+    mut options: ReadOptions<'_>,
+    context: ImportContext<'_>,
+) -> FileRecords {
     let is_header = |entry: &Entry<'_>| matches!(entry, Entry::Comment { text: HEADER, .. });
     let is_complete = entries.iter().any(is_header);
+    let mut own_servers = entries
+        .iter()
+        .filter_map(|entry| match entry {
+            Entry::Record(record, _)
+                if record.rtype == "NS" && record.name == options.zone.as_str() =>
+            {
+                Some(record)
+            }
+            _ => None,
+        })
+        .peekable();
+    let first = own_servers.peek().map(|it| it.line);
+    let takes_servers = context.lacks_name_servers
+        && !is_complete
+        && !options.with_ns
+        && !own_servers.any(|it| vendors::is_vendors_server(&it.content));
+    let note = "these become the zone's name servers; replace them if they are those of its former provider";
+    let notes = Vec::from_iter(
+        first
+            .filter(|_| takes_servers)
+            .map(|at| place(at).note(note)),
+    );
+    options.with_ns |= takes_servers;
     let mut reader = Reader {
         options,
+        place,
         is_of_cloudflare: !is_complete && entries.iter().any(vendors::is_of_cloudflare),
         identifiers: BTreeSet::new(),
         repeated: RepeatedNotes::default(),
         providers_own: BTreeMap::new(),
         file: FileRecords {
             is_complete,
+            notes,
             ..FileRecords::default()
         },
     };
@@ -60,6 +109,7 @@ pub(crate) fn read_zone_file(text: &str, options: ReadOptions<'_>) -> FileRecord
 
 struct Reader<'a> {
     options: ReadOptions<'a>,
+    place: fn(usize) -> Place,
     is_of_cloudflare: bool,
     /// The weighted sets of Route 53 so far.
     identifiers: BTreeSet<(RecordKey, String)>,
@@ -71,25 +121,23 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn name(&self, name: &str) -> Result<DomainName, String> {
-        Ok(DomainName::in_zone(
-            &format!("{}.", name.trim_end_matches('.')),
-            self.options.zone,
-        )?)
+        let name = DomainName::from_zone_file(name)?;
+        Ok(DomainName::in_zone(&format!("{name}."), self.options.zone)?)
     }
 
     fn problem(&mut self, line: usize, reason: String, name: Option<&str>, rtype: Option<&str>) {
         let name = name.and_then(|name| self.name(name).ok());
         let rtype = rtype.and_then(|rtype| RecordType::parse(rtype).ok());
         self.file
-            .problem(Place::Line(line).note(reason), (name, rtype));
+            .problem((self.place)(line).note(reason), (name, rtype));
     }
 
     fn note(&mut self, line: usize, reason: String) {
-        self.file.notes.push(Place::Line(line).note(reason));
+        self.file.notes.push((self.place)(line).note(reason));
     }
 
     fn note_once(&mut self, line: usize, reason: &str) {
-        self.repeated.add(&Place::Line(line), reason);
+        self.repeated.add(&(self.place)(line), reason);
     }
 
     /// Skips a comment, and says so if it may have been meant as data.
@@ -97,7 +145,7 @@ impl Reader<'_> {
         if resembles_marks(comment) {
             let reason =
                 "a comment that resembles those of an export, and is not understood".to_owned();
-            self.file.left_out.push(Place::Line(line).note(reason));
+            self.file.left_out.push((self.place)(line).note(reason));
         }
     }
 
@@ -121,7 +169,7 @@ impl Reader<'_> {
             Err(reason) => {
                 let reason =
                     format!("a comment that begins like a record of an export, but {reason}");
-                self.file.left_out.push(Place::Line(line).note(reason));
+                self.file.left_out.push((self.place)(line).note(reason));
                 self.file.doubts.extend(marks.line.map(|_| (None, None)));
             }
         }
@@ -141,7 +189,7 @@ impl Reader<'_> {
         let of_the_zone = match record.rtype.as_str() {
             "NS" if self.options.with_ns => false,
             _ if self.file.is_complete => comment == NOT_DESIRED,
-            "NS" | "DNSKEY" | "CDS" | "CDNSKEY" => true,
+            "NS" | "DNSKEY" | "CDS" | "CDNSKEY" | ZONE_DIGEST | SIGNING_STATE => true,
             _ => false,
         };
         let is_apex = || {
@@ -182,6 +230,9 @@ impl Reader<'_> {
         if let Some(lost) = vendors::lost_of_cloudflare(comment) {
             self.note(line, format!("{key} {lost}"));
         }
+        if !self.file.is_complete && !key.name.is_plain() {
+            self.note_once(line, "the name has characters that no host name has");
+        }
         let twice = format!("{zone}.{zone}");
         if !self.file.is_complete
             && (record.name.ends_with(&twice) || record.content.ends_with(&twice))
@@ -195,7 +246,7 @@ impl Reader<'_> {
             key,
             FileSet {
                 set,
-                place: Place::Line(line),
+                place: (self.place)(line),
                 was_cname,
             },
         );
@@ -258,7 +309,7 @@ impl Reader<'_> {
                     format!("{rtype} and {more} more, which the zone's provider manages itself")
                 }
             };
-            file.left_out.push(Place::Line(line).note(reason));
+            file.left_out.push((self.place)(line).note(reason));
             file.providers_own.insert(rtype);
         }
         file.notes.extend(self.repeated.into_notes());

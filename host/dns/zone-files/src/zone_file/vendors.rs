@@ -17,6 +17,20 @@ pub(super) fn is_of_cloudflare(entry: &Entry<'_>) -> bool {
     is_its_soa || comment.contains("cf_tags=")
 }
 
+/// Whether a name server belongs to a DNS service, and so stays behind when a zone leaves that.
+pub(super) fn is_vendors_server(host: &str) -> bool {
+    #[rustfmt::skip]
+    const VENDORS: &[&str] = &[
+        "alidns", "hichina", "dnspod", "dnsv1", "dnsv2", "dnsv3", "dnsv4", "dnsv5", "huaweicloud-dns", "bdydns",
+        "jdgslb", "volcengine-dns", "myhostadmin", "cloudflare", "awsdns", "azure-dns", "googledomains",
+        "digitalocean", "hetzner", "first-ns", "second-ns", "domaincontrol", "registrar-servers", "gandi", "ovh",
+        "linode", "dnsimple", "nsone",
+    ];
+    // Route 53 numbers its domains: `awsdns-07`.
+    let is_vendor = |label: &str| VENDORS.contains(&label) || label.starts_with("awsdns-");
+    host.split('.').skip(1).any(is_vendor)
+}
+
 /// What is lost of a record with Cloudflare's tags in its comment.
 pub(super) fn lost_of_cloudflare(comment: &str) -> Option<&'static str> {
     let (_, tags) = comment.split_once("cf_tags=")?;

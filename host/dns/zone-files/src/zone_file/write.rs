@@ -1,6 +1,6 @@
 //! Writes the desired records of a zone as a zone file. Pure.
 
-use portolan_dns::{DomainName, RecordKey, ZoneName};
+use portolan_dns::{DomainName, RecordKey, RecordValue, ZoneName, at_name};
 use portolan_rdata::{is_known, zonefile};
 
 use super::marks::{HEADER, Marks, NOT_DESIRED};
@@ -33,17 +33,29 @@ pub fn write_zone_file(zone: &ZoneName, sets: &ZoneSets, servers: &[DomainName])
             format!("{record} ; {NOT_DESIRED}")
         }));
     }
-    lines.extend(sets.iter().flat_map(|(key, set)| of(origin, key, set)));
+    for (key, set) in sets {
+        // Clients see sets that differ only in their set id as one.
+        let mut alike = at_name(sets, &key.name)
+            .filter(|(it, _)| (&it.rtype, &it.line) == (&key.rtype, &key.line));
+        let is_weighted = !set.values.iter().all(has_share)
+            && alike.any(|(_, it)| it.values.iter().any(has_share));
+        lines.extend(of(origin, key, set, is_weighted));
+    }
     lines.join("\n") + "\n"
 }
 
+fn has_share(value: &RecordValue) -> bool {
+    value.enabled && value.weight.is_some_and(|it| it > 0)
+}
+
 /// The lines of a record set.
-fn of(zone: &str, key: &RecordKey, set: &DesiredSet) -> Vec<String> {
+fn of(zone: &str, key: &RecordKey, set: &DesiredSet, is_weighted: bool) -> Vec<String> {
     let (name, rtype) = (key.name.as_str(), key.rtype.as_str());
     let lines = set.values.iter().map(|value| {
         let marks = Marks {
             line: (!key.line.is_default()).then(|| key.line.to_string()),
             is_off: !value.enabled,
+            is_idle: is_weighted && value.enabled && !has_share(value),
             has_own_type: !is_known(rtype),
             weight: value.weight,
             set_id: (!key.set_id.is_none()).then(|| key.set_id.to_string()),

@@ -100,6 +100,8 @@ pub enum Feature {
     /// The evidence of forecasts and plans, sites that are found by addresses, the names that belong to a site, recovery
     /// objectives, accepted differences between nodes, what a chosen master still lacks, and the answers that resolvers may still hold.
     Evidence,
+    /// Names with any octets; at the provider `local`, DNAME records and a zone's own NS and DNSKEY records.
+    ZoneContents,
 }
 
 impl Feature {
@@ -126,7 +128,7 @@ impl Feature {
             | Self::Evacuations
             | Self::WatchHistory
             | Self::Verification => 2,
-            Self::Evidence => 3,
+            Self::Evidence | Self::ZoneContents => 3,
         }
     }
 }

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 
 use portolan_consensus::{Consistency, Member};
 use portolan_dns::ZoneName;
-use portolan_lines::SiteState;
+use portolan_lines::{SiteState, names_no_host};
 use portolan_nameserver::{LinesView, served_zones, signed_zones};
 use portolan_steering::{Overview, SiteView, Steering, SteeringError};
 use portolan_types::{MemberId, Trouble, TroubleKind};
@@ -33,7 +33,11 @@ impl ConditionSource for Dns<'_> {
             steering.line_data.troubles(),
             std::mem::take(&mut overview.troubles),
         ];
-        Ok((overview, troubles.into_iter().flatten().collect()))
+        let conditions = Conditions {
+            troubles: troubles.into_iter().flatten().collect(),
+            warnings: Vec::from_iter(nameless_checks(steering)),
+        };
+        Ok((overview, conditions))
     }
 }
 
@@ -47,14 +51,35 @@ impl ConditionSource for Option<LinesView> {
         let lines = self.as_ref().map(LinesView::report).unwrap_or_default();
         let here = |text: &String| format!("member {member}: {text}");
         let faults = lines.faults.iter().map(here);
+        let unserved = self.iter().flat_map(LinesView::unserved);
+        let unserved = unserved.map(|(zone, why)| {
+            Trouble::new(
+                TroubleKind::ZoneFailing,
+                format!("{zone} at member {member}"),
+                here(&why),
+            )
+        });
         let conditions = Conditions {
             troubles: faults
                 .map(|text| Trouble::new(TroubleKind::LinesFile, member, text))
+                .chain(unserved)
                 .collect(),
             warnings: lines.warnings.iter().map(here).collect(),
         };
         Ok(((), conditions))
     }
+}
+
+/// Checks that releases up to 0.2.0 have stored without a name.
+fn nameless_checks(steering: &Steering) -> Option<String> {
+    let snapshot = steering.store.snapshot();
+    let services = snapshot.services.values().map(|it| &it.document);
+    let mut nameless = services.filter(|it| it.check.as_ref().is_some_and(names_no_host));
+    let (first, count) = (&nameless.next()?.name, 1 + nameless.count());
+    Some(format!(
+        "the checks of {count} services, such as {first}, ask for the address and not for the service's name, so a \
+         server's default site may answer them; give each a `host` or a `server_name`"
+    ))
 }
 
 /// Zones that the embedded DNS server answers for although no provider has them.

@@ -5,7 +5,7 @@ use std::{fs, process, thread};
 
 use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
 
-use super::{CODE, Job, MAX_CPU_SECONDS, MAX_MEMORY_BYTES, REFUSED};
+use super::{CODE, Job, MAX_CPU_SECONDS, MAX_MEMORY_BYTES, REFUSED, Urgency};
 use crate::{SandboxOptions, cache::OwnCode, sandbox::engine};
 
 /// The lowest priority.
@@ -20,11 +20,14 @@ const LAST: i32 = 19;
 /// If nobody sends a component, or nobody wants the code any more. A component that cannot be compiled
 /// is an answer, not an error.
 pub fn compile_for_parent() -> io::Result<()> {
-    stand_back();
+    limit_itself();
     let mut head = String::new();
     let mut input = io::stdin().lock();
     input.read_line(&mut head)?;
     let job: Job = serde_json::from_str(&head)?;
+    if job.urgency == Urgency::Spare {
+        let _ = nice(LAST);
+    }
     let mut component = vec![0; job.component_bytes];
     input.read_exact(&mut component)?;
     drop(input);
@@ -51,11 +54,9 @@ pub fn compile_for_parent() -> io::Result<()> {
     output.flush()
 }
 
-/// Lets all other work go first, and limits what this process can take. A system that does not allow
-/// one of these steps is no reason not to compile.
-fn stand_back() {
-    let _ = nice(LAST);
-    // If memory runs out, this process goes first, too.
+/// Limits what this process can take. A system that does not allow one of these steps is no reason not to compile.
+fn limit_itself() {
+    // If memory runs out, this process goes first.
     let _ = fs::write("/proc/self/oom_score_adj", "1000");
     limit(Resource::Data, MAX_MEMORY_BYTES);
     limit(Resource::Cpu, MAX_CPU_SECONDS);

@@ -145,7 +145,7 @@ impl Guard {
             Dialogue::open(&request.message, key, id, now(), request.expect)
                 .map_err(|error| DnsError::Invalid(error.to_string()))?;
         budget.request(LENGTH + bytes.len())?;
-        self.turn(budget, &server.to_string()).await?;
+        self.turn(budget, &server.to_string(), &[]).await?;
         let mut stream = match connection.take(&server) {
             Some(stream) => stream,
             None => self.dial(&server).await?,

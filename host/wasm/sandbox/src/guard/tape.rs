@@ -1,6 +1,7 @@
 //! Records the HTTP exchanges of plugins, and replays them without a service.
 
 use std::collections::VecDeque;
+use std::fmt;
 
 use http::StatusCode;
 use parking_lot::Mutex;
@@ -30,12 +31,20 @@ pub struct Exchange {
 #[derive(Default)]
 pub struct Tape(Mutex<TapeState>);
 
+impl fmt::Debug for Tape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tape").finish_non_exhaustive()
+    }
+}
+
 #[derive(Default)]
 struct TapeState {
     exchanges: Vec<Exchange>,
     /// The next exchange of a replay; none while recording.
     position: Option<usize>,
     signatures: VecDeque<Vec<u8>>,
+    /// How many more bytes it records, if that is limited.
+    room: Option<usize>,
 }
 
 impl Tape {
@@ -46,6 +55,19 @@ impl Tape {
             position: Some(0),
             ..TapeState::default()
         }))
+    }
+
+    /// A tape that records until it has so many bytes.
+    pub fn of_bytes(bytes: usize) -> Self {
+        Self(Mutex::new(TapeState {
+            room: Some(bytes),
+            ..TapeState::default()
+        }))
+    }
+
+    /// Whether it has left out an exchange for lack of room.
+    pub fn is_full(&self) -> bool {
+        self.0.lock().room == Some(0)
     }
 
     /// What it has recorded.
@@ -61,7 +83,11 @@ impl Tape {
 
     pub(super) fn record(&self, request: &Request, response: &Response) {
         let mut state = self.0.lock();
-        if state.position.is_some() {
+        let (outline, headers) = (outline(request), response.headers.iter());
+        let headers: usize = headers.map(|(name, value)| name.len() + value.len()).sum();
+        let bytes = outline.len() + headers + response.body.len();
+        state.room = state.room.map(|room| room.saturating_sub(bytes));
+        if state.position.is_some() || state.room == Some(0) {
             return;
         }
         let mask = state.mask();
@@ -75,7 +101,7 @@ impl Tape {
             _ => (name.clone(), text(value)),
         };
         state.exchanges.push(Exchange {
-            request: mask.text(&outline(request)),
+            request: mask.text(&outline),
             status: response.status.as_u16(),
             headers: response.headers.iter().map(header).collect(),
             body: text(&response.body),

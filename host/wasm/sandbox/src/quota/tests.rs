@@ -106,3 +106,31 @@ async fn a_failover_waits_as_long_as_was_foretold() {
         assert_eq!(start.elapsed(), foretold, "{burst} {requests}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn plans_leave_lists_for_a_failover_and_hold_no_other_request_back() {
+    let (quotas, rates) = (Arc::<Quotas>::default(), [rate(1_000, 300)]);
+    let lists = KindRate {
+        method: None,
+        url_has: "/list".into(),
+        rate: rate(60, 60),
+    };
+    for (priority, room) in [(Priority::Plan, 48), (Priority::Failover, 12)] {
+        let account = quotas.account(priority, 0);
+        for _ in 0..room {
+            assert_eq!(
+                account.take_of(&rates, &[&lists], SECOND).await,
+                Ok(Duration::ZERO)
+            );
+        }
+        assert_eq!(
+            account
+                .take_of(&rates, &[&lists], SECOND)
+                .await
+                .unwrap_err()
+                .rate,
+            lists.rate
+        );
+        assert_eq!(account.take(&rates, SECOND).await, Ok(Duration::ZERO));
+    }
+}

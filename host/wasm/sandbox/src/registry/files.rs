@@ -43,6 +43,8 @@ pub(super) struct Compiling {
     pub(super) since: Instant,
     /// Compiles it, and ends with this value. None while the cache is searched.
     pub(super) task: Option<AbortOnDropHandle<()>>,
+    /// The component while nobody waits for it, so that it can be begun again when somebody does.
+    pub(super) spare: Option<Arc<crate::load::CheckedComponent>>,
 }
 
 impl File {

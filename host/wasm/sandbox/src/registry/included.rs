@@ -111,6 +111,7 @@ impl Plugins {
         if let Some(version) = self.version(digest) {
             return Some(version);
         }
+        self.shared.hurry(|it| it.digest == digest);
         let included = self.shared.only_source(&self.shared.files.lock(), digest)?;
         included.require(&self.shared);
         included.compiled().await;

@@ -57,17 +57,27 @@ async fn own_servers(
     provider: &BindingName,
     zone: &ZoneName,
 ) -> Result<Vec<DomainName>, ClientError> {
+    // Without the provider, the file says how to add the servers.
+    let binding = binding(session, Some(provider)).await?;
+    Ok(binding.map_or_else(Vec::new, |it| {
+        name_servers(zone, &it.plugin, it.settings.get("ns"))
+    }))
+}
+
+/// None without a provider, and for a role that is limited to the zone and may not read that.
+pub(super) async fn binding(
+    session: &Session,
+    provider: Option<&BindingName>,
+) -> Result<Option<dns::BindingView>, ClientError> {
+    let Some(provider) = provider else {
+        return Ok(None);
+    };
     match session
         .fetch(ProviderResource::get(provider.as_str()))
         .await
     {
-        Ok(binding) => Ok(name_servers(
-            zone,
-            &binding.plugin,
-            binding.settings.get("ns"),
-        )),
-        // A role that is limited to the zone may not read its provider. The file says how to add the servers.
-        Err(error) if error.status() == Some(403) => Ok(Vec::new()),
+        Ok(binding) => Ok(Some(binding)),
+        Err(error) if error.status() == Some(403) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }

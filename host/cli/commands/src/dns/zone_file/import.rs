@@ -9,10 +9,13 @@ use portolan_api_types::{Via, adoption};
 use portolan_dns::{LineCode, ZoneName};
 use portolan_text::{Kind, read_bytes};
 use portolan_zone_files::{
-    CheckAnswer, CheckedImport, FileImport, ImportError, ImportOptions, to_specs,
+    CheckAnswer, CheckedImport, FileImport, ImportContext, ImportError, ImportOptions,
+    lacks_name_servers, to_specs,
 };
 use serde_json::json;
 
+use super::export::binding;
+use super::included::IncludedFiles;
 use super::{by_key, dry_run};
 use crate::resource::unchanged;
 use crate::table::count;
@@ -89,9 +92,13 @@ impl ImportFlags {
         zone: &ZoneName,
         names: &[String],
     ) -> Result<(), ClientError> {
-        let file = self.read(zone, names)?;
         let reply = session.api.call(dns::records(zone)).await?;
-        let existing = by_key(reply.read()?.records)?;
+        let current = reply.read()?;
+        let binding = binding(session, current.provider.as_ref()).await?;
+        let lacks_servers =
+            binding.is_some_and(|it| lacks_name_servers(&it.plugin, it.settings.get("ns")));
+        let file = self.read(zone, names, lacks_servers)?;
+        let existing = by_key(current.records)?;
         let checked = file.check(&existing, |records| check(session, zone, records));
         let CheckedImport { sets, report } = checked.await?;
         match session.json() {
@@ -139,7 +146,12 @@ impl ImportFlags {
         }
     }
 
-    fn read(&self, zone: &ZoneName, names: &[String]) -> Result<FileImport, ClientError> {
+    fn read(
+        &self,
+        zone: &ZoneName,
+        names: &[String],
+        lacks_name_servers: bool,
+    ) -> Result<FileImport, ClientError> {
         let (name, unreadable) = (self.file.display(), input::unreadable(&self.file));
         let bytes = read_bytes(input::open(&self.file)?, Kind::Zone).map_err(&unreadable)?;
         let options = ImportOptions {
@@ -150,7 +162,12 @@ impl ImportFlags {
             with_ns: self.with_ns,
             line: self.line.clone(),
         };
-        let file = FileImport::read(zone, &bytes, &options).and_then(|mut file| {
+        let included = IncludedFiles::beside(&self.file);
+        let context = ImportContext {
+            lacks_name_servers,
+            include: Some(&|file| included.read(file)),
+        };
+        let file = FileImport::read_in(context, zone, &bytes, &options).and_then(|mut file| {
             file.keep_names(names)?;
             Ok(file)
         });

@@ -1,5 +1,6 @@
-//! A signed zone is answered by the group's members alone: validators reject what anybody else serves for it. That is
-//! checked when a zone is to be signed, and when a binding is set.
+//! Validators reject the answers of a server that cannot sign them. So a signed zone has no secondaries, and another
+//! provider only if the zone has the keys of another signer. That is checked when a zone is to be signed, and when a
+//! binding is set.
 
 use portolan_consensus::Consistency::Linearizable;
 use portolan_consensus::{Scan, Space};
@@ -21,11 +22,21 @@ fn others(binding: &Binding) -> Option<String> {
 }
 
 impl Bindings {
+    /// Whether the operator has named another signer of the zone, which may be this provider.
+    async fn signs_too(&self, binding: &Binding, zone: &ZoneName) -> Result<bool, SteeringError> {
+        Ok(
+            binding.plugin != "local"
+                && self.store.desired_at_apex(zone, "DNSKEY").await?.is_some(),
+        )
+    }
+
     /// Refuses a zone that others than the members answer for.
     pub async fn check_signable(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         for (name, stored) in self.store.load_bindings(Linearizable).await? {
             let binding = stored.document;
-            if let Some(others) = others(&binding).filter(|_| binding.zones.contains(zone)) {
+            if let Some(others) = others(&binding).filter(|_| binding.zones.contains(zone))
+                && !self.signs_too(&binding, zone).await?
+            {
                 return Err(SteeringError::Conflict(format!(
                     "the provider {name} has {others} answer for {zone}, and only the embedded DNS server can sign \
                      its answers"
@@ -52,7 +63,7 @@ impl Bindings {
                 .filter_map(|(key, _)| ZoneKeys::zone_of(key)),
         );
         for (index, zone) in binding.zones.iter().enumerate() {
-            if signed.contains(zone) {
+            if signed.contains(zone) && !self.signs_too(binding, zone).await? {
                 let message = format!(
                     "{zone} is signed with DNSSEC, and {others} would answer without signatures; run `portolan dns \
                      dnssec disable {zone}`, and wait until that has ended"

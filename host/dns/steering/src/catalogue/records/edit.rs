@@ -241,6 +241,7 @@ impl Records {
                 "\"enabled\": false for all values",
                 !set.serves(),
             )?;
+            check_level(&self.store.member, "name", !set.key.name.is_plain())?;
             if services.is_some() {
                 indices.push(*index);
                 written.push(set.clone());

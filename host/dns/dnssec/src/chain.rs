@@ -1,0 +1,68 @@
+//! Whether the DS records of a zone lead to the keys that a server has for it, whoever signs it.
+
+use hickory_proto::op::Message;
+use hickory_proto::rr::RecordType;
+use hickory_proto::serialize::binary::BinEncodable as _;
+use portolan_dns::ZoneName;
+use ring::digest::digest;
+
+use crate::key::{DIGESTS, name_on_wire, zone_on_wire};
+
+/// The DS records of a zone that validators can use.
+#[derive(Debug)]
+pub struct Anchors<'a> {
+    zone: &'a ZoneName,
+    records: Vec<Vec<u8>>,
+}
+
+impl<'a> Anchors<'a> {
+    /// Those in a response. None if there are none, so that the zone counts as unsigned.
+    pub fn of(zone: &'a ZoneName, response: &Message) -> Option<Self> {
+        let mut records = datas(zone, response, RecordType::DS);
+        records.retain(|ds| DIGESTS.iter().any(|(kind, _)| ds.get(3) == Some(kind)));
+        (!records.is_empty()).then_some(Self { zone, records })
+    }
+
+    /// The tags of their keys, for a message.
+    pub fn tags(&self) -> String {
+        let tags = self
+            .records
+            .iter()
+            .map(|ds| u16::from_be_bytes([ds[0], ds[1]]).to_string());
+        Vec::from_iter(tags).join(", ")
+    }
+
+    /// Whether a response with the zone's keys has one that a DS stands for, and a signature by that key whose time
+    /// includes `now`, in seconds since 1970. The signature itself is not computed.
+    pub fn lead_to(&self, response: &Message, now: u32) -> bool {
+        let [keys, signatures] =
+            [RecordType::DNSKEY, RecordType::RRSIG].map(|it| datas(self.zone, response, it));
+        self.records.iter().any(|ds| {
+            let is_its = |key: &Vec<u8>| {
+                let named = [&zone_on_wire(self.zone)[..], key].concat();
+                DIGESTS
+                    .iter()
+                    .any(|(kind, hash)| ds[3] == *kind && digest(hash, &named).as_ref() == &ds[4..])
+            };
+            // RFC 4034 §3.1: the expiration, the inception and the key's tag begin at the ninth octet.
+            let is_current = |signature: &Vec<u8>| {
+                let time =
+                    |at: usize| Some(u32::from_be_bytes(*signature.get(at..)?.first_chunk()?));
+                let is_after = |later: u32, earlier: u32| later.wrapping_sub(earlier) < 1 << 31;
+                signature.get(16..18) == Some(&ds[..2])
+                    && time(8)
+                        .zip(time(12))
+                        .is_some_and(|(end, start)| is_after(end, now) && is_after(now, start))
+            };
+            keys.iter().any(is_its) && signatures.iter().any(is_current)
+        })
+    }
+}
+
+fn datas(zone: &ZoneName, response: &Message, rtype: RecordType) -> Vec<Vec<u8>> {
+    let answers = response.answers.iter();
+    let own = answers.filter(|it| {
+        it.record_type() == rtype && name_on_wire(it.name.iter()) == zone_on_wire(zone)
+    });
+    own.filter_map(|it| it.data.to_bytes().ok()).collect()
+}

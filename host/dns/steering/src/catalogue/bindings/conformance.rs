@@ -1,0 +1,46 @@
+//! The conformance suite through a binding.
+
+use portolan_connections::provider_tests::{Order, ProviderTest};
+use portolan_consensus::Consistency::Linearizable;
+use portolan_dns::ZoneName;
+use portolan_steering_store::{SteeringError, binding_name};
+
+use super::{Bindings, no_binding};
+
+impl Bindings {
+    /// Begins a test in one of a binding's zones, by default its first. One that is under way goes on instead.
+    pub async fn start_test(
+        &self,
+        name: &str,
+        zone: Option<ZoneName>,
+    ) -> Result<ProviderTest, SteeringError> {
+        let binding = binding_name(name)?;
+        let stored = self.store.load_binding(&binding, Linearizable).await?;
+        let zones = stored.ok_or_else(|| no_binding(&binding))?.document.zones;
+        let mut zones = zones.into_iter();
+        let Some(zone) = zones.find(|it| zone.as_ref().is_none_or(|zone| zone == it)) else {
+            return Err(SteeringError::Conflict(format!(
+                "the test needs a zone that the provider {binding} serves; `portolan dns zone bind` gives it one"
+            )));
+        };
+        self.order_test(name, Order::Start(zone)).await
+    }
+
+    /// The test of a binding that is under way, or has ended within the last hour.
+    pub async fn last_test(&self, name: &str) -> Result<ProviderTest, SteeringError> {
+        self.order_test(name, Order::Tell).await
+    }
+
+    /// Has a test delete its records, and end.
+    pub async fn stop_test(&self, name: &str) -> Result<ProviderTest, SteeringError> {
+        self.order_test(name, Order::Stop).await
+    }
+
+    async fn order_test(&self, name: &str, order: Order) -> Result<ProviderTest, SteeringError> {
+        let name = binding_name(name)?;
+        let test = self.connections.test(&name, order).await?;
+        test.ok_or_else(|| {
+            SteeringError::NotFound(format!("the leader knows no test of the provider {name}"))
+        })
+    }
+}

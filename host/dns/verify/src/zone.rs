@@ -1,0 +1,106 @@
+//! What takes a whole zone from its clients although its servers answer: a DS that leads to no key, and name servers
+//! without addresses.
+
+use futures_util::future::join_all;
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::RecordType;
+use portolan_dns::{DomainName, Family, ZoneName};
+use portolan_dnssec::Anchors;
+use portolan_outbound::exchange;
+use portolan_types::now_ms;
+
+use crate::delegation::Resolvers;
+use crate::query::{self, AddressQuery, PATIENCE, Reply};
+use crate::reserved::is_reserved;
+use crate::servers::{Endpoint, NameServers, Problem, Server, ZoneSetup};
+
+/// A query whose answer a validating resolver passes on even if it rejects it.
+fn unchecked(zone: &ZoneName, rtype: RecordType) -> Result<Message, String> {
+    let mut query = query::message(zone.as_str(), rtype)?;
+    query.metadata.checking_disabled = true;
+    if let Some(edns) = &mut query.edns {
+        edns.set_dnssec_ok(true);
+    }
+    Ok(query)
+}
+
+fn answered(response: Message) -> Result<Message, String> {
+    match response.metadata.response_code {
+        ResponseCode::NoError | ResponseCode::NXDomain => Ok(response),
+        code => Err(format!("it responds with `{code}`")),
+    }
+}
+
+/// Why validating resolvers reject a zone that the members do not sign. The error says why its DS is not known.
+pub(crate) async fn broken_chain(
+    resolvers: &Resolvers<'_>,
+    setup: &ZoneSetup<'_>,
+    servers: &[Server],
+) -> Result<Option<Problem>, String> {
+    let zone = setup.zone;
+    let at_parent = resolvers
+        .send(unchecked(zone, RecordType::DS)?, answered)
+        .await?;
+    let Some(anchors) = Anchors::of(zone, &at_parent) else {
+        return Ok(None);
+    };
+    let query = &unchecked(zone, RecordType::DNSKEY)?;
+    let direct = servers.iter().filter_map(|server| match &server.endpoint {
+        Endpoint::Addresses(addresses) => addresses.first().copied(),
+        _ => None,
+    });
+    let responses = join_all(direct.map(|address| exchange(address, query, PATIENCE))).await;
+    let mut responses = Vec::from_iter(
+        responses
+            .into_iter()
+            .flatten()
+            .filter(|it| it.metadata.authoritative),
+    );
+    if responses.is_empty() && !setup.is_local {
+        responses.push(resolvers.send(query.clone(), answered).await?);
+    }
+    let now = (now_ms() / 1_000) as u32;
+    let is_broken = setup.is_local || !responses.iter().all(|it| anchors.lead_to(it, now));
+    Ok(is_broken.then(|| {
+        let tags = anchors.tags();
+        Problem::Unserved(format!(
+            "the parent has a DS for {zone} (key {tags}), but the zone is not signed with that key, so validating \
+             resolvers reject all of its answers; have the registrar remove the DS"
+        ))
+    }))
+}
+
+/// The first of the zone's name servers that has no address. `own` answers for the zone.
+pub(crate) async fn lost_server(
+    network: &impl NameServers,
+    resolvers: &Resolvers<'_>,
+    setup: &ZoneSetup<'_>,
+    own: &Server,
+) -> Option<Problem> {
+    let is_missing = async |name: &DomainName, family| match name.is_within(setup.zone) {
+        true => {
+            let (name, subnet) = (name.clone(), None);
+            let reply = network
+                .ask(
+                    own,
+                    &AddressQuery {
+                        name,
+                        family,
+                        subnet,
+                    },
+                )
+                .await;
+            matches!(reply, Ok(Reply::Addresses { addresses, .. }) if addresses.is_empty())
+        }
+        false if is_reserved(name.as_str()) => false,
+        false => resolvers.denies(name, family).await,
+    };
+    for name in &setup.name_servers {
+        if is_missing(name, Family::Ipv4).await && is_missing(name, Family::Ipv6).await {
+            return Some(Problem::Unknown(format!(
+                "the zone's name server {name} has no address; give it one, or name other servers in the zone's NS records"
+            )));
+        }
+    }
+    None
+}

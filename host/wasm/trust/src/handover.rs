@@ -1,0 +1,79 @@
+//! A new leader that still compiles a plugin in use hands over to a voter that runs them all.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_consensus::MemberId;
+use tokio::time::sleep;
+
+use crate::{PluginTrust, PluginsError};
+
+/// Asks with the names of plugins whether all of them run.
+const RUNS: &str = "plugin-runs";
+/// Most plugins are compiled sooner than this.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+impl PluginTrust {
+    pub(crate) fn tell_what_runs(self: &Arc<Self>) {
+        let weak = Arc::downgrade(self);
+        self.member.on_ask(RUNS, move |question| {
+            let asked = weak
+                .upgrade()
+                .zip(serde_json::from_slice::<Vec<String>>(&question).ok());
+            let runs = asked.is_some_and(|(trust, names)| {
+                names.iter().all(|it| trust.plugins.get(it).is_some())
+            });
+            std::future::ready(vec![u8::from(runs)])
+        });
+    }
+
+    /// Returns when this member compiles none of the plugins in use any more, or has handed over.
+    pub(crate) async fn hand_over_while_compiling(&self) -> Result<(), PluginsError> {
+        let used = Vec::from_iter(self.all_users().await?.into_keys());
+        let compiling = || {
+            let missing =
+                Vec::from_iter(used.iter().filter(|name| self.plugins.get(name).is_none()));
+            let is_compiled = |name: &&String| {
+                self.plugins.is_awaited(name)
+                    || self
+                        .plugins
+                        .list()
+                        .iter()
+                        .any(|it| it.name == **name && it.compiling_ms.is_some())
+            };
+            missing.into_iter().find(is_compiled)
+        };
+        while compiling().is_some() {
+            sleep(PATIENCE).await;
+            if let Some(plugin) = compiling()
+                && let Some(to) = self.voter_with(&used).await
+            {
+                tracing::warn!(
+                    plugin,
+                    to,
+                    "a plugin in use is still being compiled; handing the leadership over"
+                );
+                if self.member.membership().hand_over(Some(to)).await.is_ok() {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn voter_with(&self, plugins: &[String]) -> Option<MemberId> {
+        let question = serde_json::to_vec(plugins).ok()?;
+        for id in self
+            .member
+            .voters()
+            .into_iter()
+            .filter(|id| *id != self.member.id())
+        {
+            let answer = self.member.ask(id, RUNS, question.clone(), PATIENCE).await;
+            if answer.is_ok_and(|it| it == [1]) {
+                return Some(id);
+            }
+        }
+        None
+    }
+}
