@@ -125,7 +125,8 @@ async fn a_daemon_serves_while_its_plugins_are_being_compiled() {
         .await;
         suspended_compiler(&member).await
     };
-    let (refused, compiler) = tokio::join!(client.put("/api/v1/dns/providers/home", &binding), needed);
+    let (refused, compiler) =
+        tokio::join!(client.put("/api/v1/dns/providers/home", &binding), needed);
     assert_eq!(refused.status, 503, "{}", refused.complaint());
     let reason = "the plugin powerdns is being compiled";
     assert!(refused.body.contains(reason), "{}", refused.body);
@@ -247,7 +248,10 @@ async fn a_plugin_in_use_is_compiled_at_the_usual_priority_and_a_leader_without_
     group.all_caught_up().await;
 
     let slow = group.follower().await;
-    restart(&mut group, slow, |it| with_cache(it, home.path().join("empty"))).await;
+    restart(&mut group, slow, |it| {
+        with_cache(it, home.path().join("empty"))
+    })
+    .await;
     let member = &group.members[slow];
     let urgent = eventually("it is compiled at the daemon's priority", async || {
         let compiler = compiler(member).ok_or("there is no such process")?;

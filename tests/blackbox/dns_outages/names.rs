@@ -196,6 +196,10 @@ async fn a_list_of_route_53_is_imported_and_a_value_without_a_share_reaches_nobo
     let weighted = |weight: u32| {
         let mut set = set("www.", "A", &format!("192.0.2.{weight}"));
         (set["Weight"], set["SetIdentifier"]) = (weight.into(), format!("set {weight}").into());
+        if weight == 9 {
+            // As tools write it that convert such lists.
+            (set["Weight"], set["TTL"]) = ("9".into(), "60".into());
+        }
         set
     };
     let sets = [

@@ -109,7 +109,10 @@ async fn names_below_a_dname_validate() {
     let validators = served.validators(&anchor).await;
     let redirected = format!("www.old.{ZONE}");
     let answer = format!("secure 192.0.2.1 {ZONE}.");
-    assert_eq!(validators.unbound(&redirected, "A"), format!("{answer} {WWW}."));
+    assert_eq!(
+        validators.unbound(&redirected, "A"),
+        format!("{answer} {WWW}.")
+    );
     // It does not print the CNAME that follows from a DNAME.
     assert_eq!(validators.delv(&redirected, "A"), answer);
     for validate in [Validators::unbound, Validators::delv] {

@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::file_records::FileRecords;
 use crate::note::Place;
 use crate::read::{ImportContext, MAX_ENTRIES, ReadOptions, too_many};
+use crate::table::whole_number;
 use crate::zone_file::read_entries;
 
 /// The field that shows each routing policy, and the policy's name.
@@ -80,7 +81,7 @@ fn records(
             line,
             name: name.to_owned(),
             rtype: rtype.to_owned(),
-            ttl: set["TTL"].as_u64()?.try_into().ok()?,
+            ttl: number(&set["TTL"])?,
             content: decimal(value["Value"].as_str()?),
         })
     };
@@ -92,13 +93,20 @@ fn records(
         .ok_or(INCOMPLETE)
 }
 
+/// Tools that convert the list write numbers as texts.
+fn number(value: &Value) -> Option<u32> {
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    whole_number(text.trim()).ok()
+}
+
 /// The routing policy of a set, as cli53's comment has it.
 fn routing(set: &Value) -> String {
     let Some((_, policy)) = POLICIES.iter().find(|(field, _)| !set[field].is_null()) else {
         return String::new();
     };
+    let weight = number(&set["Weight"]).map_or_else(|| set["Weight"].clone(), Value::from);
     let fields = [
-        ("weight", &set["Weight"]),
+        ("weight", &weight),
         ("identifier", &set["SetIdentifier"]),
         ("countryCode", &set["GeoLocation"]["CountryCode"]),
         ("healthCheckId", &set["HealthCheckId"]),

@@ -82,7 +82,7 @@ fn scientific(text: &str) -> Option<u32> {
 }
 
 /// Also `600.0`, `600,00` and `86,400`. `3.000` is refused: it is 3 in one country and 3000 in another.
-pub(super) fn whole_number(text: &str) -> Result<u32, String> {
+pub(crate) fn whole_number(text: &str) -> Result<u32, String> {
     let narrow = narrow(text);
     if let Some(number) = scientific(&narrow) {
         return Ok(number);
