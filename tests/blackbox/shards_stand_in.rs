@@ -61,7 +61,7 @@ async fn a_successor_that_is_slow_to_take_over_stays_and_one_that_hangs_is_repla
         assert_eq!(set(&stage.nodes[0], "key", "1").await, Resp::ok());
         stage.probed().await;
         stage.nodes[0].kill();
-        replicas.iter().for_each(KvrocksNode::hang_at_next_setnodes);
+        replicas.iter().for_each(KvrocksNode::hang_at_promotion);
         let successor = eventually("a replica is told to take over", async || {
             let master = stage.master(0).await?;
             let told = replicas

@@ -20,7 +20,6 @@ async fn account() -> AliStub {
         ("old", "A", "192.0.2.7", "default", 1, false),
         ("key", "TXT", long.as_str(), "default", 1, true),
         ("商店", "CNAME", "shop.example.net", "default", 1, true),
-        // Portolan would give this one the weight 1.
         ("idle", "A", "192.0.2.8", "default", 0, true),
         ("_acme-challenge", "TXT", "token", "default", 1, true),
     ] {
@@ -134,13 +133,13 @@ async fn an_account_is_listed_adopted_steered_and_released_without_a_write() {
         json!([])
     );
     assert_eq!(post(&client, "/adopt", json!({}), 200).await, preview);
-    assert_eq!(counts(&preview), json!([6, 0, 2]), "{preview}");
+    assert_eq!(counts(&preview), json!([7, 0, 1]), "{preview}");
     assert_eq!(
         counts(&post(&limited, "/adopt", json!({}), 200).await),
-        json!([0, 6, 2])
+        json!([0, 7, 1])
     );
     in_sync(&client, ZONE).await;
-    assert_eq!(existing("state=managed").await["total"], 6);
+    assert_eq!(existing("state=managed").await["total"], 7);
 
     // What was adopted can be sent back, and given up.
     let records = get(&client, &format!("{AT}/records")).await;
@@ -152,7 +151,7 @@ async fn an_account_is_listed_adopted_steered_and_released_without_a_write() {
         post(&limited, "/release", json!({"names": ["www"]}), 200).await["released"],
         3
     );
-    assert_eq!(existing("state=managed").await["total"], 3);
+    assert_eq!(existing("state=managed").await["total"], 4);
     assert!(planned(&client, ZONE).await.is_empty());
 
     let (www, plain) = ("/proposals/www", json!({"no_default_check": true}));

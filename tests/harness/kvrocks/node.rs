@@ -116,13 +116,13 @@ impl KvrocksNode {
     pub fn set_hung(&self, hung: bool) {
         self.with(|process| {
             process.faults.hung = hung;
-            process.faults.hang_at_setnodes = false;
+            process.faults.hang_at_promotion = false;
         });
     }
 
-    /// It hangs from the next CLUSTERX SETNODES on, as a real node does while it ends its replication.
-    pub fn hang_at_next_setnodes(&self) {
-        self.with(|process| process.faults.hang_at_setnodes = true);
+    /// It hangs from the next CLUSTERX SETNODES on that makes it a master, as a real node does while it ends its replication.
+    pub fn hang_at_promotion(&self) {
+        self.with(|process| process.faults.hang_at_promotion = true);
     }
 
     /// Does it hang?
@@ -264,9 +264,9 @@ impl World {
             return true;
         };
         if process.running && process.generation == generation {
-            let name = command.get(1);
-            if name.is_some_and(|it| it.eq_ignore_ascii_case(b"SETNODES")) {
-                process.faults.hung |= std::mem::take(&mut process.faults.hang_at_setnodes);
+            let topology = command.get(2).map(|it| String::from_utf8_lossy(it));
+            if topology.is_some_and(|it| it.contains(&format!(" {port} master -"))) {
+                process.faults.hung |= std::mem::take(&mut process.faults.hang_at_promotion);
             }
             if process.faults.hung {
                 return false;

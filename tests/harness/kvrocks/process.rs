@@ -94,7 +94,7 @@ pub(super) struct Pause {
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     pub(super) hung: bool,
-    pub(super) hang_at_setnodes: bool,
+    pub(super) hang_at_promotion: bool,
     pub(super) loading: bool,
     pub(super) refusing: bool,
     pub(super) drop_setnodes_reply: bool,

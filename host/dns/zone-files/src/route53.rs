@@ -95,7 +95,9 @@ fn records(
 
 /// Tools that convert the list write numbers as texts.
 fn number(value: &Value) -> Option<u32> {
-    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let text = value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned);
     whole_number(text.trim()).ok()
 }
 
