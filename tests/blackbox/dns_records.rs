@@ -97,7 +97,7 @@ async fn sets_change_one_by_one_through_all_members() {
         ("PUT …/www/CNAME", set(&["a.example.net"]), "type"),
         ("PUT …/www/A?line=nowhere", set(&["192.0.2.1"]), "line"),
         ("PUT …/www/ALIAS", set(&["a.example.net"]), "type"),
-        ("PUT …/@/NS", set(&["ns.example.net"]), "values"),
+        ("PUT …/*/DNAME", set(&["a.example.net"]), "values"),
         ("PUT …/www.example.org./A", set(&["192.0.2.1"]), "name"),
     ] {
         assert_eq!(
