@@ -31,6 +31,8 @@ const DISK_BYTES: u64 = 96 << 20;
 const MENDED_WITHIN: Duration = Duration::from_secs(90);
 /// A request that changes the membership waits for members that catch up.
 const CHANGE_WITHIN: Duration = Duration::from_secs(20);
+/// A change of the voters waits up to 5 s for a leader, 12 s for its turn, and 10 s for its voters to be fit.
+const CHANGE_BEGINS_WITHIN: Duration = Duration::from_secs(30);
 
 /// The program that the members run.
 #[derive(Debug, Clone, Copy)]
@@ -67,6 +69,8 @@ pub(crate) struct Group<'a> {
     addresses: Addresses,
     next_id: u64,
     rng: Rng,
+    /// Until when a change that a client has hung up on may still have the leader hand over.
+    changes_end: Instant,
     // Dropped last: the members end before their files go.
     home: TempDir,
 }
@@ -101,6 +105,7 @@ impl<'a> Group<'a> {
             addresses: Addresses::default(),
             next_id: 1,
             rng: Rng::new(seed),
+            changes_end: Instant::now(),
             home: TempDir::new().expect("create a temporary directory"),
         };
         for place in 0..PLACES {
@@ -218,6 +223,7 @@ impl<'a> Group<'a> {
                 let clients: Vec<_> = (0..PLACES).map(|place| self.client(place)).collect();
                 let id = self.places[place].member.id();
                 users::leave_changes_half_done(&clients, id, &mut self.rng).await;
+                self.changes_end = Instant::now() + CHANGE_BEGINS_WITHIN;
             }
             Fault::FullStore => users::fill_store(&self.client(place)).await,
             Fault::Crowd => self.crowd().await,
@@ -274,6 +280,7 @@ impl<'a> Group<'a> {
     }
 
     async fn crowd(&self) {
+        sleep(self.changes_end.saturating_duration_since(Instant::now())).await;
         let members = self.places.iter().map(|it| it.member.running().id());
         let _ahead = crowd::UsualPriority::of(members);
         let leader = self.leader().await;
