@@ -79,9 +79,18 @@ impl Comparer<'_> {
             true => mirror_limits::reduce(&mut desired, &caps.features),
             false => Vec::new(),
         };
-        let normalized = normalize(provider, zone, caps, &desired, observed)
+        let mut normalized = normalize(provider, zone, caps, &desired, observed)
             .await
             .map_err(|error| provider.failed("normalize", error))?;
+        // A set that needs no write keeps its desired TTL, even one that the provider would raise in a write.
+        for desired in &desired {
+            if let Some(Ok(normal)) = normalized.get_mut(&desired.key)
+                && let Some(existing) = observed.sets.get(&desired.key).map(|it| &it.data)
+                && (existing.ttl, &existing.values) == (desired.ttl.seconds(), &normal.data.values)
+            {
+                normal.data.ttl = existing.ttl;
+            }
+        }
         let mut plan = decide(PlanInput {
             zone,
             binding: &held.name,

@@ -26,7 +26,14 @@ pub(crate) fn read_zone_file(
     options: ReadOptions<'_>,
     context: ImportContext<'_>,
 ) -> FileRecords {
-    let text = plain_spaces(text);
+    // The comments of an export have contents as they are.
+    let lines = text
+        .split_inclusive('\n')
+        .map(|line| match line.starts_with(';') {
+            true => line.into(),
+            false => plain_spaces(line),
+        });
+    let text = String::from_iter(lines);
     let include = |file: &str| match context.include {
         Some(include) => include(file),
         None => Err("is followed only by `portolan dns zone import`".to_owned()),
