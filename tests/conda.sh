@@ -10,6 +10,7 @@ case $program in
   cargo-nextest) package=cargo-nextest=0.9.132 ;;
   go) package=go-nocgo=1.26.3 ;;
   kvrocks) package=kvrocks=2.14.0 ;;
+  redis-server) package=redis-server=8.8.0 ;;
   shellcheck) package=shellcheck=0.11.0 ;;
   valkey-server) package=valkey-server=9.1.0 ;;
   *) echo "$0 has no version for $program" >&2; exit 2 ;;

@@ -60,14 +60,17 @@ install_kvrocks() {
   type -P kvrocks >/dev/null || tests/conda.sh kvrocks >/dev/null || [ -z "${PORTOLAN_TESTS_STRICT:-}" ] || skipped
 }
 
-# The Valkey from PyPI is built without TLS.
-install_valkey_with_tls() {
-  tests/conda.sh valkey-server >/dev/null || [ -z "${PORTOLAN_TESTS_STRICT:-}" ]
+# The Valkey from PyPI is built without TLS, and Debian's Redis is 7.0.
+install_newer_servers() {
+  local server
+  for server in valkey-server redis-server; do
+    tests/conda.sh $server >/dev/null || [ -z "${PORTOLAN_TESTS_STRICT:-}" ]
+  done
 }
 
 skipped() {
-  [ -x target/conda/valkey-server/bin/valkey-server ] ||
-    echo "SKIPPED: the tests of TLS on Valkey. They need micromamba, mamba or conda on PATH." >&2
+  { [ -x target/conda/valkey-server/bin/valkey-server ] && [ -x target/conda/redis-server/bin/redis-server ]; } ||
+    echo "SKIPPED: the tests of TLS on Valkey, and those on Redis 8. They need micromamba, mamba or conda on PATH." >&2
   has_kvrocks && return
   cat >&2 <<'END'
 SKIPPED, since there is no Kvrocks: the engine's suite, the cluster stories and the clusters' fault run on Kvrocks.
@@ -79,7 +82,7 @@ END
 
 case "${1:-}" in
   build) targets ;;
-  test) targets; packages "$(cat tests/debian-packages.txt)"; install_kvrocks; install_valkey_with_tls ;;
+  test) targets; packages "$(cat tests/debian-packages.txt)"; install_kvrocks; install_newer_servers ;;
   all) packages "$(cat tests/debian-tools.txt)" ;;
   bench) packages "gdnsd knot-module-geoip" ;;
   skipped) skipped ;;

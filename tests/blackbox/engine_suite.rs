@@ -118,7 +118,7 @@ impl Servers {
                 Box::new(portolan_engine::Kvrocks::new("suite")),
                 EngineKind::Kvrocks,
             ),
-            Flavour::Redis7 | Flavour::Valkey9 => (
+            Flavour::Redis7 | Flavour::Redis8 | Flavour::Valkey9 => (
                 Box::new(portolan_engine::Redis::new("suite")),
                 EngineKind::Redis,
             ),
@@ -182,6 +182,15 @@ mod kvrocks {
 
 mod redis {
     portolan_engine::engine_suite!(super::Servers::new(portolan_tests::Flavour::Redis7));
+}
+
+mod redis_8 {
+    portolan_engine::engine_suite!({
+        if portolan_tests::lacks_redis_8() {
+            return;
+        }
+        super::Servers::new(portolan_tests::Flavour::Redis8)
+    });
 }
 
 mod valkey {

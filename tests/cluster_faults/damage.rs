@@ -55,7 +55,7 @@ pub(crate) fn cut_log(server: &RedisServer, bytes: u64) {
 fn store(server: &RedisServer) -> PathBuf {
     server.data().join(match server.flavour() {
         Flavour::Kvrocks => "db",
-        Flavour::Redis7 | Flavour::Valkey9 => "appendonlydir",
+        Flavour::Redis7 | Flavour::Redis8 | Flavour::Valkey9 => "appendonlydir",
     })
 }
 

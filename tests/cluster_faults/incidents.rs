@@ -400,7 +400,7 @@ impl<'a> Scene<'a> {
     fn intact(&self) -> Remains {
         match self.testbed.flavour {
             Flavour::Kvrocks => Remains::Countable,
-            Flavour::Redis7 | Flavour::Valkey9 => Remains::Nothing,
+            Flavour::Redis7 | Flavour::Redis8 | Flavour::Valkey9 => Remains::Nothing,
         }
     }
 

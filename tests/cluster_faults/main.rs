@@ -43,12 +43,12 @@ async fn kvrocks_keeps_what_it_acknowledged_or_an_event_counts_it() {
     if lacks_kvrocks() {
         return;
     }
-    run(Flavour::Kvrocks, ClusterMode::Sharded).await;
+    run(&[Flavour::Kvrocks], ClusterMode::Sharded).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn valkey_keeps_what_it_acknowledged_or_an_event_counts_it() {
-    run(Flavour::Valkey9, ClusterMode::Sharded).await;
+    run(&[Flavour::Valkey9], ClusterMode::Sharded).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -56,43 +56,43 @@ async fn a_replica_set_of_kvrocks_keeps_what_it_acknowledged_or_an_event_counts_
     if lacks_kvrocks() {
         return;
     }
-    run(Flavour::Kvrocks, ClusterMode::ReplicaSet).await;
+    run(&[Flavour::Kvrocks], ClusterMode::ReplicaSet).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_replica_set_of_valkey_keeps_what_it_acknowledged_or_an_event_counts_it() {
-    run(Flavour::Valkey9, ClusterMode::ReplicaSet).await;
+    run(&[Flavour::Valkey9], ClusterMode::ReplicaSet).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn redis_keeps_what_it_acknowledged_or_an_event_counts_it() {
-    run(Flavour::Redis7, ClusterMode::Sharded).await;
+    run(&Flavour::redis_releases(), ClusterMode::Sharded).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_replica_set_of_redis_keeps_what_it_acknowledged_or_an_event_counts_it() {
-    run(Flavour::Redis7, ClusterMode::ReplicaSet).await;
+    run(&Flavour::redis_releases(), ClusterMode::ReplicaSet).await;
 }
 
-async fn run(flavour: Flavour, mode: ClusterMode) {
+/// In a long run, the seed chooses among the `releases` of a server. A short one is played on each.
+async fn run(releases: &[Flavour], mode: ClusterMode) {
     let seed = number_in("PORTOLAN_FAULTS_SEED");
-    let mut tally = Tally::default();
     if let Some(seconds) = number_in("PORTOLAN_FAULTS_SECONDS") {
         let end = Instant::now() + Duration::from_secs(seconds) / 3;
         let first = seed.unwrap_or(now_ms() / 1_000 % 1_000_000);
+        let mut tally = Tally::default();
         for seed in first.. {
-            play(
-                flavour,
-                Schedule::long(seed, flavour, mode),
-                Some(end),
-                &mut tally,
-            )
-            .await;
+            let flavour = releases[seed as usize % releases.len()];
+            let schedule = Schedule::long(seed, flavour, mode);
+            play(flavour, schedule, Some(end), &mut tally).await;
             if Instant::now() >= end {
                 break;
             }
         }
-    } else {
+        return eprintln!("{releases:?}, {mode}: {tally}");
+    }
+    for &flavour in releases {
+        let mut tally = Tally::default();
         let schedule = Schedule::short(seed.unwrap_or(SHORT_SEED), flavour, mode);
         play(flavour, schedule, None, &mut tally).await;
         assert!(
@@ -104,8 +104,8 @@ async fn run(flavour: Flavour, mode: ClusterMode) {
         );
         assert!(tally.leader_deaths > 0, "{tally}");
         assert!(tally.counted > 0, "no count was put to the test: {tally}");
+        eprintln!("{flavour}, {mode}: {tally}");
     }
-    eprintln!("{flavour}, {mode}: {tally}");
 }
 
 /// Plays a schedule, or as much of it as begins before `end`.

@@ -76,7 +76,7 @@ impl Fault {
     /// those in which it differs from Valkey.
     pub(crate) fn of_short_schedule(flavour: Flavour, mode: ClusterMode) -> Vec<Self> {
         let faults: &[Self] = match (flavour, mode) {
-            (Flavour::Redis7, ClusterMode::Sharded) => &[
+            (Flavour::Redis7 | Flavour::Redis8, ClusterMode::Sharded) => &[
                 Self::Kill,
                 Self::CutReplicasAndKill,
                 Self::Failover,
@@ -113,7 +113,9 @@ impl Fault {
         let is_possible = |fault: &Self| match fault {
             Self::BlockReplicaAndKill => !mode.is_sharded() && flavour != Flavour::Kvrocks,
             // The others move a slot as a whole.
-            fault if fault.moves_values() => mode.is_sharded() && flavour == Flavour::Redis7,
+            fault if fault.moves_values() => {
+                mode.is_sharded() && matches!(flavour, Flavour::Redis7 | Flavour::Redis8)
+            }
             fault => mode.is_sharded() || !fault.migrates(),
         };
         faults.iter().copied().filter(is_possible).collect()

@@ -87,7 +87,7 @@ pub use proxy::{Hold, HoldingProxy};
 pub use redis::{
     ClusterClient, ClusterLoad, ConfigFile, Flavour, KeyHistory, LoadReport, Loss, Losses,
     NodeAuthority, RedisOptions, RedisSentinel, RedisServer, SetError, lacks_kvrocks,
-    lacks_valkey_with_tls, master_named_by, redis_cluster_by_hand,
+    lacks_redis_8, lacks_valkey_with_tls, master_named_by, redis_cluster_by_hand,
 };
 pub use resolver::{Resolver, resolve};
 pub use resp::{Resp, RespClient};

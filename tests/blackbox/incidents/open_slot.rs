@@ -94,91 +94,99 @@ async fn successor_redirects(scene: &Scene, keys: &[String]) {
 
 #[tokio::test]
 async fn the_successor_of_a_source_knows_which_keys_have_moved() {
-    let (mut scene, id) =
-        half_moved(RedisServer::start_many(6, &RedisOptions::new(Flavour::Redis7)).await).await;
-    scene.daemon().pause();
-    scene.nodes[0].kill();
-    let keys = moved(&scene).await;
-    scene.daemon().resume();
-    successor_redirects(&scene, &keys).await;
-    has_all_counters(&scene, id).await;
-    scene.has_no_event("writes-lost").await;
+    for flavour in Flavour::redis_releases() {
+        let (mut scene, id) =
+            half_moved(RedisServer::start_many(6, &RedisOptions::new(flavour)).await).await;
+        scene.daemon().pause();
+        scene.nodes[0].kill();
+        let keys = moved(&scene).await;
+        scene.daemon().resume();
+        successor_redirects(&scene, &keys).await;
+        has_all_counters(&scene, id).await;
+        scene.has_no_event("writes-lost").await;
+    }
 }
 
 #[tokio::test]
 async fn a_migration_goes_on_when_the_machine_of_its_source_is_lost() {
-    let network = Arc::new(Network::new(6));
-    let options = RedisOptions {
-        node_timeout_ms: 3_000,
-        ..RedisOptions::new(Flavour::Redis7)
-    };
-    let (scene, id) = half_moved(RedisServer::start_on(&network, 0..6, &options).await).await;
-    // Between two batches, so that no key is on its way.
-    scene.daemon().pause();
-    scene.nodes[1].caught_up_with(&scene.nodes[0]).await;
-    network.unplug(0);
-    let keys = moved(&scene).await;
-    scene.daemon().resume();
-    successor_redirects(&scene, &keys).await;
-    has_all_counters(&scene, id).await;
-    scene.has_no_event("writes-lost").await;
-    scene
-        .until("the successor takes part in elections again", async || {
-            let abstains = scene.nodes[1].config("cluster-replica-no-failover").await;
-            (abstains == "no").then_some(()).ok_or(abstains)
-        })
-        .await;
+    for flavour in Flavour::redis_releases() {
+        let network = Arc::new(Network::new(6));
+        let options = RedisOptions {
+            node_timeout_ms: 3_000,
+            ..RedisOptions::new(flavour)
+        };
+        let (scene, id) = half_moved(RedisServer::start_on(&network, 0..6, &options).await).await;
+        // Between two batches, so that no key is on its way.
+        scene.daemon().pause();
+        scene.nodes[1].caught_up_with(&scene.nodes[0]).await;
+        network.unplug(0);
+        let keys = moved(&scene).await;
+        scene.daemon().resume();
+        successor_redirects(&scene, &keys).await;
+        has_all_counters(&scene, id).await;
+        scene.has_no_event("writes-lost").await;
+        scene
+            .until("the successor takes part in elections again", async || {
+                let abstains = scene.nodes[1].config("cluster-replica-no-failover").await;
+                (abstains == "no").then_some(()).ok_or(abstains)
+            })
+            .await;
+    }
 }
 
 #[tokio::test]
 async fn keys_that_were_created_anew_are_kept_beside_the_originals_and_counted() {
-    let (mut scene, id) =
-        half_moved(RedisServer::start_many(6, &RedisOptions::new(Flavour::Redis7)).await).await;
-    scene.daemon().pause();
-    scene.nodes[0].kill();
-    let keys = moved(&scene).await;
-    assert_eq!(
-        scene.nodes[1]
-            .call(&["CLUSTER", "FAILOVER", "TAKEOVER"])
-            .await,
-        Resp::ok()
-    );
-    for key in &keys {
-        assert_eq!(scene.nodes[1].call(&["INCR", key]).await, Resp::Integer(1));
+    for flavour in Flavour::redis_releases() {
+        let (mut scene, id) =
+            half_moved(RedisServer::start_many(6, &RedisOptions::new(flavour)).await).await;
+        scene.daemon().pause();
+        scene.nodes[0].kill();
+        let keys = moved(&scene).await;
+        assert_eq!(
+            scene.nodes[1]
+                .call(&["CLUSTER", "FAILOVER", "TAKEOVER"])
+                .await,
+            Resp::ok()
+        );
+        for key in &keys {
+            assert_eq!(scene.nodes[1].call(&["INCR", key]).await, Resp::Integer(1));
+        }
+        scene.daemon().resume();
+        has_all_counters(&scene, id).await;
+        let told = scene.told("writes-lost").await;
+        assert!(
+            told.contains(&format!("up to {} keys", keys.len())),
+            "{told}"
+        );
+        let all = scene.nodes[2].keys().await;
+        let kept = Vec::from_iter(all.iter().filter(|it| it.contains("portolan-conflict:")));
+        assert_eq!(kept.len(), keys.len());
+        assert_eq!(
+            scene.nodes[2].value(kept[0]).await,
+            Ok(Some("1".to_owned()))
+        );
     }
-    scene.daemon().resume();
-    has_all_counters(&scene, id).await;
-    let told = scene.told("writes-lost").await;
-    assert!(
-        told.contains(&format!("up to {} keys", keys.len())),
-        "{told}"
-    );
-    let all = scene.nodes[2].keys().await;
-    let kept = Vec::from_iter(all.iter().filter(|it| it.contains("portolan-conflict:")));
-    assert_eq!(kept.len(), keys.len());
-    assert_eq!(
-        scene.nodes[2].value(kept[0]).await,
-        Ok(Some("1".to_owned()))
-    );
 }
 
 #[tokio::test]
 async fn a_source_does_not_wait_long_for_a_silent_target() {
-    let nodes = RedisServer::start_many(6, &RedisOptions::new(Flavour::Redis7)).await;
-    let (scene, id) = half_moved(nodes).await;
-    scene.nodes[2]
-        .call(&["CLIENT", "PAUSE", "600000", "WRITE"])
-        .await;
-    assert!(scene.told("migration-failed").await.contains("IOERR"));
-    scene.nodes[2].call(&["CLIENT", "UNPAUSE"]).await;
-    // The source's own record of how long it was told to wait.
-    let slow = items(scene.nodes[0].call(&["SLOWLOG", "GET", "128"]).await);
-    let mut commands = slow
-        .into_iter()
-        .map(|entry| items(items(entry).swap_remove(3)));
-    let migrate = commands.find(|words| words[0].text() == "MIGRATE").unwrap();
-    assert!(migrate[5].text().parse::<u64>().unwrap() < 2_000);
-    has_all_counters(&scene, id).await;
+    for flavour in Flavour::redis_releases() {
+        let nodes = RedisServer::start_many(6, &RedisOptions::new(flavour)).await;
+        let (scene, id) = half_moved(nodes).await;
+        scene.nodes[2]
+            .call(&["CLIENT", "PAUSE", "600000", "WRITE"])
+            .await;
+        assert!(scene.told("migration-failed").await.contains("IOERR"));
+        scene.nodes[2].call(&["CLIENT", "UNPAUSE"]).await;
+        // The source's own record of how long it was told to wait.
+        let slow = items(scene.nodes[0].call(&["SLOWLOG", "GET", "128"]).await);
+        let mut commands = slow
+            .into_iter()
+            .map(|entry| items(items(entry).swap_remove(3)));
+        let migrate = commands.find(|words| words[0].text() == "MIGRATE").unwrap();
+        assert!(migrate[5].text().parse::<u64>().unwrap() < 2_000);
+        has_all_counters(&scene, id).await;
+    }
 }
 
 fn items(reply: Resp) -> Vec<Resp> {

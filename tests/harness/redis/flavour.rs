@@ -8,6 +8,12 @@ use std::{env, fmt};
 /// Where Debian's `redis-server` is found.
 const REDIS: &str = "redis-server";
 
+/// Where `tests/setup.sh` installs Redis 8.
+const REDIS_8: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../target/conda/redis-server/bin/redis-server"
+);
+
 /// Prints where Valkey's server is, and installs it where it is missing.
 const VALKEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/valkey/install.sh");
 
@@ -25,6 +31,9 @@ const VALKEY_WITH_TLS: &str = concat!(
 
 const NO_VALKEY_WITH_TLS: &str = "there is no Valkey with TLS: run `tests/setup.sh test` with micromamba, mamba or conda on PATH";
 
+const NO_REDIS_8: &str =
+    "there is no Redis 8: run `tests/setup.sh test` with micromamba, mamba or conda on PATH";
+
 const NO_KVROCKS: &str = "there is no Kvrocks: put `kvrocks` on PATH, name it in KVROCKS, or run \
     `tests/setup.sh test` with micromamba, mamba or conda on PATH";
 
@@ -34,6 +43,8 @@ pub enum Flavour {
     /// Debian's Redis 7.0.
     #[default]
     Redis7,
+    /// Redis 8.8. A test asks [`lacks_redis_8`] first, or takes [`Flavour::redis_releases`].
+    Redis8,
     /// Valkey 9, with atomic slot migration.
     Valkey9,
     /// Apache Kvrocks 2.14. A test asks [`lacks_kvrocks`] first.
@@ -41,10 +52,17 @@ pub enum Flavour {
 }
 
 impl Flavour {
+    /// Redis 7, and Redis 8 unless it is missing.
+    pub fn redis_releases() -> Vec<Self> {
+        let newer = (!lacks_redis_8()).then_some(Self::Redis8);
+        [Self::Redis7].into_iter().chain(newer).collect()
+    }
+
     pub(super) fn program(self) -> PathBuf {
         static VALKEY_SERVER: OnceLock<PathBuf> = OnceLock::new();
         match self {
             Self::Redis7 => PathBuf::from(REDIS),
+            Self::Redis8 => PathBuf::from(REDIS_8),
             Self::Valkey9 => VALKEY_SERVER.get_or_init(installed_valkey).clone(),
             Self::Kvrocks => installed_kvrocks().expect(NO_KVROCKS),
         }
@@ -53,7 +71,7 @@ impl Flavour {
     pub(super) fn program_with_tls(self) -> PathBuf {
         match self {
             Self::Valkey9 => PathBuf::from(VALKEY_WITH_TLS),
-            Self::Redis7 | Self::Kvrocks => self.program(),
+            Self::Redis7 | Self::Redis8 | Self::Kvrocks => self.program(),
         }
     }
 }
@@ -62,6 +80,7 @@ impl fmt::Display for Flavour {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Redis7 => "Redis 7",
+            Self::Redis8 => "Redis 8",
             Self::Valkey9 => "Valkey 9",
             Self::Kvrocks => "Kvrocks",
         })
@@ -77,6 +96,11 @@ pub fn lacks_kvrocks() -> bool {
 /// The same for a test of TLS on Valkey.
 pub fn lacks_valkey_with_tls() -> bool {
     !Path::new(VALKEY_WITH_TLS).is_file() && skips(NO_VALKEY_WITH_TLS)
+}
+
+/// The same for a test on Redis 8.
+pub fn lacks_redis_8() -> bool {
+    !Path::new(REDIS_8).is_file() && skips(NO_REDIS_8)
 }
 
 fn skips(reason: &str) -> bool {

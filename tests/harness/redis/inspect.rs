@@ -36,7 +36,7 @@ impl RedisServer {
     pub async fn offset(&self) -> u64 {
         let name = match self.flavour() {
             Flavour::Kvrocks => "sequence",
-            Flavour::Redis7 | Flavour::Valkey9 => "master_repl_offset",
+            Flavour::Redis7 | Flavour::Redis8 | Flavour::Valkey9 => "master_repl_offset",
         };
         // Kvrocks leaves it out while it restores a full copy.
         eventually(&format!("{} shows {name}", self.addr()), async || {

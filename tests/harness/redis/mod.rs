@@ -1,4 +1,4 @@
-//! Real servers of Redis 7, Valkey 9 and Kvrocks, and clients of a cluster of them.
+//! Real servers of Redis 7 and 8, Valkey 9 and Kvrocks, and clients of a cluster of them.
 //!
 //! The clients share no code with the daemon, so that the two can disagree.
 
@@ -16,7 +16,7 @@ mod server;
 pub use authority::NodeAuthority;
 pub use by_hand::redis_cluster_by_hand;
 pub use client::{ClusterClient, SetError};
-pub use flavour::{Flavour, lacks_kvrocks, lacks_valkey_with_tls};
+pub use flavour::{Flavour, lacks_kvrocks, lacks_redis_8, lacks_valkey_with_tls};
 pub use load::ClusterLoad;
 pub use options::{ConfigFile, RedisOptions};
 pub use report::{KeyHistory, LoadReport, Loss, Losses};

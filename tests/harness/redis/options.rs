@@ -81,7 +81,7 @@ impl RedisOptions {
             port: None,
             config_file: match flavour {
                 Flavour::Kvrocks => ConfigFile::Regenerated,
-                Flavour::Redis7 | Flavour::Valkey9 => ConfigFile::Absent,
+                Flavour::Redis7 | Flavour::Redis8 | Flavour::Valkey9 => ConfigFile::Absent,
             },
             tls: None,
             settings: vec![],

@@ -277,7 +277,7 @@ impl RedisServer {
     pub async fn id(&self) -> String {
         let command = match self.flavour() {
             Flavour::Kvrocks => "CLUSTERX",
-            Flavour::Redis7 | Flavour::Valkey9 => "CLUSTER",
+            Flavour::Redis7 | Flavour::Redis8 | Flavour::Valkey9 => "CLUSTER",
         };
         self.once_loaded(&[command, "MYID"]).await.text()
     }
