@@ -79,6 +79,33 @@ async fn kvrocks_without_a_file_outlives_its_masters() {
 }
 
 #[tokio::test]
+async fn what_a_replaced_kvrocks_takes_after_an_empty_restart_is_counted_without_the_logs() {
+    needs_kvrocks!();
+    let options = RedisOptions::standalone(Flavour::Kvrocks)
+        .with("rocksdb.wal_ttl_seconds", "0")
+        .with("rocksdb.wal_size_limit_mb", "0");
+    let mut scene = Scene::replica_set(&options, 2).await;
+    scene.write(200).await;
+    is_whole(&mut scene, 0).await;
+    scene.nodes[0].kill();
+    scene.successor_of(0).await;
+    // The successor's log no longer reaches back to the sequence numbers that the old master uses again.
+    assert_eq!(scene.nodes[1].call(&["FLUSHMEMTABLE"]).await.text(), "OK");
+    scene.write(20).await;
+
+    scene.daemon().pause();
+    scene.nodes[0].wipe();
+    scene.nodes[0].restart().await;
+    for number in 0..5 {
+        put(&scene.nodes[0], &format!("stray:{number}"), "lost").await;
+    }
+    scene.daemon().resume();
+    let told = scene.told("writes-lost").await;
+    assert!(told.contains("up to 5 writes"), "{told}");
+    scene.all_follow(1).await;
+}
+
+#[tokio::test]
 async fn a_master_whose_directory_is_changed_stays_the_master() {
     let options = RedisOptions::standalone(Flavour::Redis7).with("enable-protected-configs", "yes");
     let mut scene = Scene::replica_set(&options.with("appendonly", "no"), 2).await;

@@ -12,7 +12,7 @@ use crate::forks::LogComparison;
 use crate::names::NodeId;
 use crate::node::{ClusterState, NodeAccess, NodeError, Probe};
 use crate::strays::{beyond, refine};
-use crate::topology::{Pushed, Role, StrayWrites, Topology};
+use crate::topology::{Pushed, ReplicaHistory, Role, StrayWrites, Topology};
 
 /// How long the logs of a node and its master may take to be compared. The node may be taking writes meanwhile.
 const COMPARE: Duration = Duration::from_millis(500);
@@ -53,6 +53,12 @@ pub(crate) trait Clusterx: Engine {
         is_held: bool,
     ) -> Result<(), NodeError>;
 
+    /// How many writes a master has taken since a restart in which it forgot its topology, at most. In cluster mode,
+    /// such a node takes none.
+    async fn taken_outside(&self, _: &NodeAccess, _: &Probe) -> u64 {
+        0
+    }
+
     /// The only path by which a node gets a new version and stays in its cluster. A node that becomes a replica
     /// continues from its own sequence number. So that number is checked before the node gets the topology,
     /// and again in the same pipeline: until then, a master accepts writes.
@@ -77,17 +83,9 @@ pub(crate) trait Clusterx: Engine {
         before: Probe,
     ) -> Result<Pushed, NodeError> {
         let history = topology.histories.iter().find(|history| history.id == *id);
-        let limit = history.and_then(|history| history.limit(&before));
-        let limit = match history.zip(limit) {
-            Some((history, limit)) if history.is_in_doubt(&before, limit) => {
-                let from = limit.min(before.sequence);
-                refine(
-                    limit,
-                    &before,
-                    self.compare_with_master(node, id, topology, from).await,
-                )
-            }
-            _ => limit,
+        let limit = match history {
+            Some(history) => self.shared_by(node, history, topology, &before).await,
+            None => None,
         };
         let is_recorded = history.is_some_and(|history| history.is_recorded);
         if let Some(strayed) = beyond(limit, before.sequence).filter(|_| !is_recorded) {
@@ -131,6 +129,32 @@ pub(crate) trait Clusterx: Engine {
         } else {
             Pushed::Changed
         })
+    }
+
+    /// Up to which sequence number a future replica's data belongs to its shard; none if there is no limit.
+    async fn shared_by(
+        &self,
+        node: &NodeAccess,
+        history: &ReplicaHistory,
+        topology: &Topology,
+        probe: &Probe,
+    ) -> Option<u64> {
+        let (mut limit, mut taken) = (history.limit(probe)?, 0);
+        if history.is_in_doubt(probe, limit) {
+            let from = limit.min(probe.sequence);
+            let compared = self
+                .compare_with_master(node, &history.id, topology, from)
+                .await;
+            limit = refine(limit, probe, compared)?;
+            if !compared.is_some_and(LogComparison::is_exact) {
+                taken = self.taken_outside(node, probe).await;
+            }
+        }
+        // What a master takes from now on is its own, too, however far behind it is.
+        if probe.role == Role::Master {
+            limit = limit.min(probe.sequence.saturating_sub(taken));
+        }
+        Some(limit)
     }
 
     /// Compares the log of a node with that of its master in `topology`; none if that fails or takes too long.

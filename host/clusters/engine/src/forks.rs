@@ -67,6 +67,13 @@ pub enum LogComparison {
     },
 }
 
+impl LogComparison {
+    /// Whether the logs have shown all that the replica has of its own.
+    pub(crate) fn is_exact(self) -> bool {
+        !matches!(self, Self::Diverged { shared: None, .. })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,7 +2,7 @@
 //!
 //! Such a server knows only its master. It gets a `mark` with its identity and the version of its topology, so that
 //! the controller can treat it like a node that gets whole topologies. `probe` reads a node, `session` changes it, and
-//! `own_writes` counts what a former master of Redis or Valkey has to give up.
+//! `own_writes` counts what a former master has to give up.
 
 mod mark;
 mod own_writes;
@@ -103,6 +103,14 @@ impl Clusterx for Standalone {
     ) -> Result<Applied, NodeError> {
         self.change(node, Change::Apply { id, topology, mode })
             .await
+    }
+
+    async fn taken_outside(&self, node: &NodeAccess, probe: &Probe) -> u64 {
+        match (probe.cluster_state, probe.role) {
+            // A node that does not tell is judged by its sequence number alone.
+            (ClusterState::Outside, Role::Master) => self.kvrocks_writes(node).await.unwrap_or(0),
+            _ => 0,
+        }
     }
 
     /// An older version is refused all the same: these nodes take the one that they have again without force.

@@ -1,12 +1,16 @@
-//! Counts the writes that a Redis or Valkey master loses as it becomes a replica.
+//! Counts the writes that a master loses as it becomes a replica.
+
+use redis::{Value, from_redis_value};
 
 use super::Standalone;
 use crate::engine::Engine;
+use crate::info::command_calls;
+use crate::link::command;
 use crate::node::{ClusterState, NodeAccess, NodeError, Probe, SHORTEST_WRITE};
 use crate::topology::{ReplicaHistory, Role, StrayWrites, Topology};
 
 impl Standalone {
-    /// How many writes a master has taken that its shard does not have, at most.
+    /// How many writes a Redis or Valkey master has taken that its shard does not have, at most.
     pub(super) async fn own_writes(
         &self,
         node: &NodeAccess,
@@ -56,4 +60,23 @@ impl Standalone {
         let successor = self.read_state(&successor?).await.ok()?.lineage?;
         Some(successor.continues_up_to(former.lineage.as_ref()?))
     }
+
+    /// How many commands that write a Kvrocks process has carried out.
+    pub(super) async fn kvrocks_writes(&self, node: &NodeAccess) -> Result<u64, NodeError> {
+        let links = self.links();
+        let info: String = links.ask(node, &command(&["INFO", "commandstats"])).await?;
+        let described: Vec<Value> = links.ask(node, &command(&["COMMAND"])).await?;
+        let writing = Vec::from_iter(described.into_iter().filter_map(name_if_writing));
+        Ok(command_calls(&info, |name| {
+            writing.iter().any(|it| it == name)
+        }))
+    }
+}
+
+/// An entry of `COMMAND` begins with the name, the arity and the flags.
+fn name_if_writing(entry: Value) -> Option<String> {
+    let mut fields = entry.into_sequence().ok()?.into_iter();
+    let name = from_redis_value(fields.next()?).ok()?;
+    let flags: Vec<String> = from_redis_value(fields.nth(1)?).ok()?;
+    flags.iter().any(|it| it == "write").then_some(name)
 }
