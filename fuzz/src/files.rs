@@ -1,7 +1,7 @@
 //! Files that people save.
 
 use portolan_rdata::{is_made_by_servers, zonefile};
-use portolan_text::{Kind, SecretText, decode};
+use portolan_types::text::{Kind, SecretText, decode};
 
 pub(crate) const TEXTS: [&[u8]; 3] = [
     b"\xef\xbb\xbfa = \"\"\"\r\nb\"\"\" # caf\xe9\rc = \"\\\"\"\n",
@@ -24,7 +24,7 @@ x TYPE65400 \# 1 0a
 /// Text has plain line ends, and reads the same when it is saved again as Windows does. A secret that is UTF-8 can
 /// still be tried as it is written.
 pub(crate) fn text(input: &[u8]) -> bool {
-    assert!(portolan_text::tree_bytes(input) <= 640 * input.len());
+    assert!(portolan_types::text::tree_bytes(input) <= 640 * input.len());
     if let (Ok(secret), Ok(written)) = (SecretText::read_from(input), str::from_utf8(input)) {
         let written = written.trim_end_matches(['\r', '\n']);
         assert!(secret.spellings().contains(&written));

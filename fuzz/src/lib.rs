@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Instant;
 
-use portolan_cocoa_wire::NodeInfo;
+use portolan_cocoa::wire::NodeInfo;
 use portolan_credentials::Credentials;
 use portolan_lines::{Service, Site};
 use portolan_sandbox::{MANIFEST_SECTION, Manifest, ProxyUrl, admitted_url, inspect};

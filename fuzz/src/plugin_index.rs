@@ -2,7 +2,7 @@
 
 use std::path::Component;
 
-use portolan_plugin_index::PluginIndex;
+use portolan_commands::plugin_index::PluginIndex;
 
 pub(crate) const INDEX: &str = r#"{"plugin_index":1,"created":"2027-01-01T00:00:00Z","expires":"9999-12-31T23:59:59.5Z",
 "plugins":[{"name":"a","version":"1.0.0-rc.1+b","kind":"dns-provider","world":"w","description":"d","license":"MIT",

@@ -1,7 +1,7 @@
 //! What is typed into the search of a zone's record sets.
 
 use portolan_dns::{RecordType, ZoneName, canonical};
-use portolan_records::finds;
+use portolan_steering_store::records::finds;
 use serde_json::json;
 
 pub(crate) const TEXTS: [&str; 3] = ["v=spf1 -ALL", "上海 机房。", "www.xn--fsqu00a.cn."];

@@ -1,6 +1,6 @@
 //! The time to which a zone is reverted.
 
-use portolan_changes::parse_time;
+use portolan_steering::changes::parse_time;
 
 pub(crate) const TIMES: [&str; 4] = [
     "2026-03-01T23:30:00.5+08:00",

@@ -1,7 +1,7 @@
 //! The files of a zone's import: tables, workbooks, zone files and JSON.
 
 use portolan_dns::ZoneName;
-use portolan_tables::fixtures::xlsx;
+use portolan_zone_files::tables::fixtures::xlsx;
 use portolan_zone_files::{FileImport, ImportOptions, WorkbookFormat, ZoneSets, write_table};
 
 const TABLE: &str =

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 use portolan_commands::ClientCommand;
-use portolan_session::{Connection, ContextCommand};
+use portolan_commands::session::{Connection, ContextCommand};
 
 pub use self::tree::{parse, tree, without_hidden};
 use crate::init::Init;
@@ -94,7 +94,7 @@ pub enum Command {
     #[command(after_help = AFTER_HELP)]
     Serve(Options),
     /// Run two sites with clients on this machine, to kill or evacuate one; Ctrl-C removes everything
-    Demo(portolan_demo::DemoArgs),
+    Demo(portolan_commands::demo::DemoArgs),
     /// Found a group without starting it, and print the first administrator's token
     Init(Init),
     /// Help a group without a majority: start a new one from one member's data, or find members that have moved
@@ -115,13 +115,13 @@ pub enum Command {
     Context(ContextCommand),
     /// See what the loss of a site would do; move its traffic and its data away, and back
     #[command(subcommand)]
-    Site(portolan_site_commands::SiteCommand),
+    Site(portolan_commands::sites::SiteCommand),
     #[command(flatten)]
     #[allow(missing_docs)]
     Client(ClientCommand),
     #[command(flatten)]
     #[allow(missing_docs)]
-    State(portolan_apply::StateCommand),
+    State(portolan_commands::apply::StateCommand),
     /// Print a completion script for a shell, such as `portolan completion bash`
     #[command(alias = "completions")]
     Completion {

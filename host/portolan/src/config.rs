@@ -12,12 +12,12 @@ use portolan_consensus::{
 };
 use portolan_health::{DetectOptions, ProbeOptions};
 use portolan_keyring::KeyOptions;
-use portolan_line_data::DownloadOptions;
 use portolan_nameserver::Options as NameserverOptions;
 use portolan_plugins::TrustMode;
 use portolan_sandbox::{PublicKey, SandboxOptions};
 use portolan_sentinel::{SentinelOptionError, SentinelOptions};
 use portolan_shards::ShardsOptions;
+use portolan_steering::line_data::DownloadOptions;
 use portolan_steering::{SteeringOptions, VerifyOptions};
 use portolan_tls::TlsFiles;
 use portolan_trace::{ExportError, TraceOptions};

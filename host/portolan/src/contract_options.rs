@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use portolan_api::ContractSecret;
-use portolan_text::SecretText;
+use portolan_types::text::SecretText;
 use serde::{Deserialize, Serialize};
 
 /// The secret that other DNS nodes must send to this one.

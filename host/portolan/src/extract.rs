@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use portolan_authoring::Output;
+use portolan_commands::session::terminal::print;
 use portolan_included::COMPONENTS;
-use portolan_session::terminal::print;
 use serde_json::json;
 
 /// The flags of `portolan plugin extract`.

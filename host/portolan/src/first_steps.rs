@@ -4,8 +4,8 @@ use std::env;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use portolan_commands::session::DEFAULT_SERVER;
 use portolan_consensus::{Member, MemberId};
-use portolan_session::DEFAULT_SERVER;
 
 /// A greeting with commands for another terminal. They only need a daemon that is ready.
 pub(crate) struct FirstSteps {

@@ -9,9 +9,9 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::Args;
 use portolan_access::FirstToken;
+use portolan_commands::session::SERVER_VARIABLE;
 use portolan_commands::{CA_VARIABLE, TOKEN_VARIABLE};
 use portolan_consensus::Founding;
-use portolan_session::SERVER_VARIABLE;
 use serde_json::json;
 
 use crate::options::Options;

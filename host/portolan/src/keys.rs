@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use portolan_commands::session::Connection;
 use portolan_consensus::files::write_atomically;
 use portolan_consensus::{ClusterKey, StartError, key_file};
 use portolan_keyring::{ExportError, export, import, is_export};
-use portolan_session::Connection;
-use portolan_text::Kind;
+use portolan_types::text::Kind;
 use serde_json::json;
 use zeroize::Zeroizing;
 
@@ -130,7 +130,7 @@ impl Import {
 
 /// Reads an exported key, or a copy of a `cluster.key`.
 pub(crate) fn read_key(file: &Path, passphrase: &PassphraseSource) -> anyhow::Result<ClusterKey> {
-    let text = portolan_text::read(file, Kind::Key).map(Zeroizing::new);
+    let text = portolan_types::text::read(file, Kind::Key).map(Zeroizing::new);
     let text = text.with_context(|| format!("cannot read the key in {}", file.display()))?;
     if !is_export(&text)
         && let Some(key) = ClusterKey::from_text(&text)

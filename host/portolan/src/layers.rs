@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
+use portolan_commands::session::{CONTEXT_VARIABLE, SERVER_VARIABLE};
 use portolan_commands::{
     CA_VARIABLE, PASSWORD_VARIABLE, TOKEN_FILE_VARIABLE, TOKEN_IN_CLEAR_VARIABLE, TOKEN_VARIABLE,
 };
 use portolan_consensus::Invitation;
-use portolan_session::{CONTEXT_VARIABLE, SERVER_VARIABLE};
 use serde::Deserialize as _;
 use serde_json::Value as Json;
 use toml::de::{DeTable, DeValue, Deserializer};
@@ -135,7 +135,8 @@ impl Layers {
             path: path.to_owned(),
             source,
         };
-        let text = portolan_text::read(path, portolan_text::Kind::Configuration).map_err(read)?;
+        let text = portolan_types::text::read(path, portolan_types::text::Kind::Configuration)
+            .map_err(read)?;
         let wrong = |error: toml::de::Error| {
             let (line, column) = position(&text, error.span().map_or(0, |span| span.start));
             let reason = error.message().to_owned();

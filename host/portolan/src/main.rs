@@ -17,8 +17,8 @@ use portolan::telemetry::LogFormat;
 use portolan::{
     Cli, ConfigError, Daemon, DaemonError, Signals, config, panics, runtimes, telemetry,
 };
-use portolan_session::terminal::print_error;
-use portolan_session::{ClientError, Connection};
+use portolan_commands::session::terminal::print_error;
+use portolan_commands::session::{ClientError, Connection};
 use portolan_trace::Export;
 use prometheus::Registry;
 use serde_json::{Value, json};
@@ -150,9 +150,9 @@ fn print(text: &[u8]) -> anyhow::Result<()> {
     }
 }
 
-fn demo(arguments: portolan_demo::DemoArgs) -> anyhow::Result<()> {
+fn demo(arguments: portolan_commands::demo::DemoArgs) -> anyhow::Result<()> {
     let runtime = runtimes::work().context("cannot start the runtime")?;
-    let outcome = runtime.block_on(portolan_demo::run(arguments));
+    let outcome = runtime.block_on(portolan_commands::demo::run(arguments));
     // A read of the terminal must not hold up the end.
     runtime.shutdown_timeout(Duration::from_secs(1));
     outcome

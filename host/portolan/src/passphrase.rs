@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use console::Term;
-use portolan_session::terminal::print_error;
-use portolan_text::SecretText;
+use portolan_commands::session::terminal::print_error;
+use portolan_types::text::SecretText;
 use zeroize::Zeroizing;
 
 /// Where the passphrase comes from.

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use portolan_authoring::{AuthorCommand, Output};
+use portolan_commands::session::Connection;
+use portolan_commands::session::terminal::print;
 use portolan_plugins::component_dir;
 use portolan_sandbox::{
     Compiler, Plugin, Sandbox, SandboxOptions, compile_for_parent, plugin_files,
 };
-use portolan_session::Connection;
-use portolan_session::terminal::print;
 use prometheus::Registry;
 use serde_json::json;
 
@@ -173,7 +173,7 @@ fn files(paths: Vec<PathBuf>) -> anyhow::Result<Vec<PathBuf>> {
 }
 
 async fn load(sandbox: &Arc<Sandbox>, file: &Path) -> anyhow::Result<Plugin> {
-    let component = portolan_text::read_component(file).context("cannot read it")?;
+    let component = portolan_types::text::read_component(file).context("cannot read it")?;
     Ok(sandbox.load(component).await?)
 }
 

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use portolan_api::check_address;
+use portolan_commands::session::Connection;
 use portolan_consensus::{MemberId, NewGroup, Recovery, Relocation};
-use portolan_session::Connection;
 use serde_json::json;
 
 /// The flags of `portolan recover`.

@@ -7,10 +7,10 @@ use anyhow::Context as _;
 use clap::Args;
 use portolan_api::check_address;
 use portolan_backup::{Summary, read_file};
+use portolan_commands::session::Connection;
+use portolan_commands::session::terminal::Inert;
 use portolan_consensus::{ClusterKey, Restoration};
 use portolan_keyring::Secrets;
-use portolan_session::Connection;
-use portolan_session::terminal::Inert;
 use serde_json::json;
 
 use crate::keys::read_key;

@@ -9,7 +9,7 @@ pub(crate) fn sealed_documents() -> Vec<SealedDocuments> {
         &portolan_shards::SEALED,
         &portolan_steering::SEALED,
         &portolan_troubles::SEALED,
-        &portolan_line_data::SEALED,
+        &portolan_steering::line_data::SEALED,
         &portolan_cocoa::SEALED,
         &portolan_dnssec::SEALED,
         &portolan_sites::SEALED,

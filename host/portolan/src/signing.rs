@@ -8,9 +8,9 @@ use std::path::PathBuf;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use portolan_authoring::Output;
+use portolan_commands::session::terminal::print;
 use portolan_sandbox::{Package, PublicKey, SecretKey, inspect};
-use portolan_session::terminal::print;
-use portolan_text::Kind;
+use portolan_types::text::Kind;
 use serde_json::json;
 use zeroize::Zeroizing;
 
@@ -79,12 +79,12 @@ impl Sign {
     /// Writes the signature file, and prints its name.
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let (file, key) = (self.file.display(), self.key.display());
-        let component = portolan_text::read_component(&self.file)
+        let component = portolan_types::text::read_component(&self.file)
             .with_context(|| format!("cannot read {file}"))?;
         let manifest = inspect(&component)
             .with_context(|| format!("{file} is no plugin"))?
             .manifest;
-        let text = portolan_text::read(&self.key, Kind::Key).map(Zeroizing::new);
+        let text = portolan_types::text::read(&self.key, Kind::Key).map(Zeroizing::new);
         let text = text.with_context(|| format!("cannot read {key}"))?;
         let secret = SecretKey::parse(&text).with_context(|| format!("cannot use {key}"))?;
         let comment = format!("{} {}", manifest.name, manifest.version);

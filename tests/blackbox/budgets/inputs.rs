@@ -4,8 +4,8 @@ use std::io::Write as _;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use portolan_tables::fixtures::xlsx_with_part;
 use portolan_tests::Rng;
+use portolan_zone_files::tables::fixtures::xlsx_with_part;
 
 use super::MIB;
 

@@ -124,7 +124,7 @@ const READERS: &[(&str, Trial)] = &[
 #[rustfmt::skip]
 const CALLS: &[&str] = &[
     "Decoder::new(", "ZipArchive::new(", ".read_to_end(", "read_to_string(", "fs::read(", ".chunk()", ".read_until(",
-    ".read_line(", ".read_exact(", " read_bytes(", "read_at_most(", "read_component(", "portolan_text::read(", " to_bytes(body", " to_bytes(response",
+    ".read_line(", ".read_exact(", " read_bytes(", "read_at_most(", "read_component(", "portolan_types::text::read(", " to_bytes(body", " to_bytes(response",
     ".read_buf(", ".text().await", ".bytes().await", ".json().await", ".frame().await",
 ];
 
@@ -369,8 +369,10 @@ async fn ten_times_the_usual_size_still_works() {
     assert_eq!(reply.status, 200, "{}", reply.complaint());
 
     let rows = String::from_iter((0..10_000).map(|it| format!("h{it},A,60,192.0.2.2\n")));
-    let workbook =
-        portolan_tables::fixtures::xlsx(&[("a", &format!("name,type,ttl,value\n{rows}"))]);
+    let workbook = portolan_zone_files::tables::fixtures::xlsx(&[(
+        "a",
+        &format!("name,type,ttl,value\n{rows}"),
+    )]);
     let path = "/api/v1/dns/zones/example.com/import?dry_run=true";
     let reply = client.send("POST", path, &[], workbook).await.unwrap();
     assert_eq!(reply.status, 200, "{}", reply.complaint());

@@ -1,11 +1,11 @@
 //! Takes the rehearsed steps in the store.
 
-use portolan_changes::Recorder;
 use portolan_consensus::Consistency::Linearizable;
 use portolan_consensus::StoreDraft;
 use portolan_consensus::documents::until_settled;
 use portolan_dns::ZoneName;
 use portolan_steering::EditOptions;
+use portolan_steering::changes::Recorder;
 use portolan_steering_store::{SetEdit, set_tag};
 
 use crate::error::DesiredError;

@@ -5,10 +5,10 @@ use portolan_consensus::Error as StoreError;
 use portolan_consensus::documents::LostRace;
 use portolan_dns::InvalidField;
 use portolan_dnssec::DnssecError;
-use portolan_line_data::LineDataError;
 use portolan_plugins::PluginsError;
 use portolan_shards::ShardsError;
 use portolan_site_model::SitesError;
+use portolan_steering::line_data::LineDataError;
 use portolan_steering::{ErrorKind, SteeringError};
 use portolan_troubles::WebhooksError;
 

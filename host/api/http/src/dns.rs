@@ -153,7 +153,7 @@ pub(crate) async fn remove_zone(
         return Err(ApiError::new(StatusCode::CONFLICT, "conflict", text));
     }
     let sets = delete_zone(&state.member, &zone).await?;
-    portolan_changes::forget_history(&state.steering.store, &zone).await?;
+    portolan_steering::changes::forget_history(&state.steering.store, &zone).await?;
     tracing::info!(%zone, sets, "zone removed from the embedded DNS server");
     Ok(NoContent)
 }

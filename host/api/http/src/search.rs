@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use portolan_api_types::search::{LONGEST_TEXT, MOST_HITS, SearchQuery, SearchResults};
-use portolan_search::Searcher;
+use portolan_troubles::search::Searcher;
 
 use crate::identity::Client;
 use crate::json::Json;

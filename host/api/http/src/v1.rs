@@ -13,7 +13,7 @@ use axum::response::{Html, IntoResponse, Response};
 use http::{StatusCode, header};
 use portolan_access::AuditEntry;
 use portolan_cocoa::DeploymentRole;
-use portolan_cocoa_wire::{NodeAnswer, NodeCall};
+use portolan_cocoa::wire::{NodeAnswer, NodeCall};
 
 pub use self::secret::ContractSecret;
 use crate::audited::Audited;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use ipnet::IpNet;
-use portolan_text::SecretText;
+use portolan_types::text::SecretText;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 

@@ -1,11 +1,11 @@
 //! The history of what people changed in a zone, and reverts.
 
 use http::Method;
-pub use portolan_changes::{
+use portolan_dns::ZoneName;
+pub use portolan_steering::changes::{
     ChangeAction, ChangeCounts, ChangeDiff, ChangeFilter, ChangeKind, ChangeList, ChangeSummary,
     DeltaView, DiffWindow, RevertOutcome, RevertPreview, RevertQuery, RevertSpec, Via,
 };
-use portolan_dns::ZoneName;
 
 use crate::Call;
 use crate::dns::zone_path;

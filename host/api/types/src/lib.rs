@@ -8,6 +8,7 @@ pub mod access;
 pub mod adoption;
 mod call;
 pub mod changes;
+pub mod client;
 pub mod clusters;
 pub mod desired;
 pub mod dns;

@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 
 use http::Method;
-pub use portolan_line_data::{LineDataView, LineImport, LineSourceSpec, LineSourceView};
 pub use portolan_networks::LineLookup;
+pub use portolan_steering::line_data::{LineDataView, LineImport, LineSourceSpec, LineSourceView};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

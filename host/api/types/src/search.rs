@@ -1,7 +1,7 @@
 //! The search across all domains.
 
 use http::Method;
-pub use portolan_search::{Hit, HitGroup, HitKind, SearchResults};
+pub use portolan_troubles::search::{Hit, HitGroup, HitKind, SearchResults};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

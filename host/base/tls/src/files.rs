@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use portolan_text::Kind;
+use portolan_types::text::Kind;
 use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -106,7 +106,7 @@ impl PemSet {
 
 impl PemFile {
     fn read(option: &'static str, path: &Path) -> Result<Self, TlsError> {
-        let text = portolan_text::read(path, Kind::Key);
+        let text = portolan_types::text::read(path, Kind::Key);
         let text = text.map_err(|error| wrong(option, path, &error))?;
         Ok(Self {
             option,

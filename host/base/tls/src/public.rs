@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
-use portolan_text::Kind;
+use portolan_types::text::Kind;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_platform_verifier::Verifier;
@@ -40,7 +40,8 @@ pub fn public_verifier(
         path: file.to_owned(),
         reason,
     };
-    let text = portolan_text::read(file, Kind::Key).map_err(|error| unusable(error.to_string()))?;
+    let text =
+        portolan_types::text::read(file, Kind::Key).map_err(|error| unusable(error.to_string()))?;
     let extra = read_certificates(text.as_bytes()).map_err(|error| unusable(error.to_string()))?;
     let verifier = Verifier::new_with_extra_roots(extra, provider());
     Ok(Arc::new(

@@ -2,11 +2,14 @@
 
 #![forbid(unsafe_code)]
 
+pub mod address;
 mod clock;
 mod document;
 mod ids;
 mod invalid;
 mod objects;
+pub mod secret_file;
+pub mod text;
 mod trouble;
 mod word;
 

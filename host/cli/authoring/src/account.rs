@@ -67,7 +67,7 @@ pub(crate) fn sandbox(cache_dir: Option<PathBuf>) -> Result<Arc<Sandbox>, Author
 
 impl AccountFlags {
     pub(crate) async fn load(&self, sandbox: &Arc<Sandbox>) -> Result<Plugin, AuthorError> {
-        let component = portolan_text::read_component(&self.file)
+        let component = portolan_types::text::read_component(&self.file)
             .map_err(AuthorError::file("read", &self.file))?;
         sandbox
             .load(component)

@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 use std::{env, fs, thread};
 
 use clap::Args;
+use portolan_commands::session::Connection;
+use portolan_commands::session::terminal::{print_error, print_next};
 use portolan_sandbox::{Inspected, inspect};
-use portolan_session::Connection;
-use portolan_session::terminal::{print_error, print_next};
 
 use crate::error::AuthorError;
 use crate::output::Output;

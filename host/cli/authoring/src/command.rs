@@ -1,7 +1,7 @@
 //! The commands.
 
 use clap::Subcommand;
-use portolan_session::Connection;
+use portolan_commands::session::Connection;
 
 use crate::bench::Bench;
 use crate::build::{Build, Dev};

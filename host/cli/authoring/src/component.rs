@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use portolan_sandbox::{LoadError, MANIFEST_SECTION, Manifest, Package, Setting, inspect};
-use portolan_text::Kind;
+use portolan_types::text::Kind;
 use serde_json::json;
 use wasm_encoder::{CustomSection, Section as _};
 
@@ -38,10 +38,10 @@ impl Pack {
     /// Writes nothing unless the result passes the daemon's checks.
     pub(crate) fn run(self) -> Result<String, AuthorError> {
         let manifest = || {
-            let text = portolan_text::read(&self.manifest, Kind::Json);
+            let text = portolan_types::text::read(&self.manifest, Kind::Json);
             text.map_err(AuthorError::file("read", &self.manifest))
         };
-        let mut component = portolan_text::read_component(&self.file)
+        let mut component = portolan_types::text::read_component(&self.file)
             .map_err(AuthorError::file("read", &self.file))?;
         if wasmparser::Parser::is_core_wasm(&component) {
             let manifest = Manifest::parse(manifest()?.as_bytes());

@@ -3,10 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use portolan_commands::session::ClientError;
 use portolan_dns::suite::Broken;
 use portolan_dns::{ConnectError, ProviderError};
 use portolan_sandbox::{CallError, LoadError, SetupError};
-use portolan_session::ClientError;
 
 /// The name of the account that the flags describe.
 pub(crate) const BINDING: &str = "trial";

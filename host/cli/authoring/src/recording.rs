@@ -5,7 +5,7 @@ use std::path::Path;
 
 use portolan_dns::ZoneName;
 use portolan_sandbox::Exchange;
-use portolan_text::Kind;
+use portolan_types::text::Kind;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -36,7 +36,7 @@ impl Recording {
 }
 
 pub(crate) fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T, AuthorError> {
-    let read = portolan_text::read(file, Kind::Json);
+    let read = portolan_types::text::read(file, Kind::Json);
     let read = read.and_then(|text| Ok(serde_json::from_str(&text)?));
     read.map_err(AuthorError::file("read", file))
 }

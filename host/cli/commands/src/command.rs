@@ -1,7 +1,6 @@
 //! The commands of the client. Each runs in a session, which has the server to ask and prints the answer.
 
 use clap::Subcommand;
-use portolan_session::{Connection, block_on};
 
 use crate::access::{Audit, RoleCommand, TokenCommand, Whoami};
 use crate::backup::Backup;
@@ -17,6 +16,7 @@ use crate::plugin::{
     Accept, Index, Install, List, Logs, Pull, Remove, Rollback, SearchIndex, Show,
 };
 use crate::search::Search;
+use crate::session::{Connection, block_on};
 use crate::status::{Status, TROUBLE_CODES};
 use crate::tls::TlsCommand;
 use crate::webhook::WebhookCommand;

@@ -32,8 +32,7 @@ mod zone_filter;
 mod zones;
 
 use clap::Subcommand;
-use portolan_api_client::Client;
-use portolan_gateways::{AcmeCommand, GatewayError, WebhookProvider};
+use portolan_api_types::client::Client;
 
 use self::dnssec::DnssecCommand;
 use self::events::DnsEventCommand;
@@ -48,6 +47,7 @@ use self::sites::SiteCommand;
 use self::verify::Verify;
 use self::zone_filter::ZoneFilter;
 use self::zones::ZoneCommand;
+use crate::gateways::{AcmeCommand, GatewayError, WebhookProvider};
 use crate::{ClientError, Run, Session};
 
 /// What to do with DNS steering.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_api_client::{Reply, read};
+use portolan_api_types::client::{Reply, read};
 use portolan_consensus::JournalEvent;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -258,6 +258,6 @@ async fn transact(session: &Session, file: &Path) -> Result<(), ClientError> {
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, ClientError> {
-    let read = portolan_text::read_at_most(input::open(file)?, 64 << 20, "a value");
+    let read = portolan_types::text::read_at_most(input::open(file)?, 64 << 20, "a value");
     read.map_err(input::unreadable(file))
 }

@@ -10,23 +10,30 @@
 #![forbid(unsafe_code)]
 
 mod access;
+pub mod apply;
 mod backup;
 mod clusters;
 mod command;
+pub mod demo;
 mod dns;
 mod follow;
+mod gateways;
 mod invite;
 mod key;
 mod key_value;
 mod kv;
+mod maintenance;
 mod member;
 mod pem_files;
 mod plugin;
+pub mod plugin_index;
 pub mod resource;
 mod run;
 mod search;
+pub mod session;
 mod settings;
 mod signals;
+pub mod sites;
 mod sse;
 mod status;
 mod tls;
@@ -35,13 +42,12 @@ mod webhook;
 pub use clusters::{PASSWORD_VARIABLE, SENTINEL_PASSWORD_VARIABLE};
 pub use command::{ClientCommand, KeyCommand, PluginCommand};
 pub use plugin::{INDEX_KEY_VARIABLE, INDEX_VARIABLE};
-pub use portolan_api_client::{
+pub use portolan_api_types::client::{
     CA_VARIABLE, TOKEN_FILE_VARIABLE, TOKEN_IN_CLEAR_VARIABLE, TOKEN_VARIABLE,
 };
 
-use portolan_session::{ClientError, Session, for_people, input, outline, table, terminal};
-
 use self::run::Run;
+use crate::session::{ClientError, Session, for_people, input, outline, table, terminal};
 
 /// The flags that describe an account, for other commands that take them.
 pub mod flags {

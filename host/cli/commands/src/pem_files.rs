@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use portolan_text::{Kind, decode, read_bytes};
 use portolan_tls::{read_certificates, write_certificates};
+use portolan_types::text::{Kind, decode, read_bytes};
 
 use crate::{ClientError, input};
 

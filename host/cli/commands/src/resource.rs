@@ -5,7 +5,7 @@
 
 use std::path::PathBuf;
 
-use portolan_api_client::{CallError, Reply};
+use portolan_api_types::client::{CallError, Reply};
 use portolan_api_types::resource::Resource;
 use portolan_api_types::{Call, Precondition};
 use serde_json::{Map, Value};

@@ -8,7 +8,7 @@ mod steering;
 mod workers;
 
 use clap::Args;
-use portolan_api_client::{CallError, Reply};
+use portolan_api_types::client::{CallError, Reply};
 use portolan_troubles::Status as StatusReport;
 use portolan_types::Trouble;
 

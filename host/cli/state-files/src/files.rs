@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::{fmt, mem};
 
-use portolan_text::{Kind, decode};
+use portolan_types::text::{Kind, decode};
 use serde::Serialize;
 
 use crate::StateFormat;

@@ -4,8 +4,8 @@ use std::env;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use portolan_secret_file::read_secret;
-use portolan_text::SecretText;
+use portolan_types::secret_file::read_secret;
+use portolan_types::text::SecretText;
 use serde_json::{Value, json};
 
 use crate::node::{Content, Node};

@@ -16,25 +16,34 @@
 
 #![forbid(unsafe_code)]
 
+mod automatic;
 mod control;
+mod error;
+mod evacuation;
+mod events;
 #[cfg(test)]
 mod fixtures;
 mod group;
+mod keys;
 mod metrics;
+mod migration;
+mod model;
+mod names;
 mod nodes;
+mod options;
+mod outlook;
+mod placement;
 mod plans;
 mod policy;
+mod probed;
+mod sealed;
 mod secrets;
 mod service;
 mod shards;
 mod store;
+mod survey;
 mod surveys;
 mod views;
-
-use portolan_cluster_model::{
-    automatic, error, evacuation, events, keys, migration, model, names, options, outlook,
-    placement, probed, survey,
-};
 
 pub use automatic::{Automatic, Hours};
 pub use control::{Controller, SiteLoss};
@@ -52,9 +61,9 @@ pub use outlook::{Obstacle, ObstacleKind, ShardOutlook, Successor};
 pub use placement::Placement;
 pub use plans::{Explanation, Plan, PlanRequest, PlanState, PlanView, PlannedMove, RejectedMove};
 pub use policy::{NoPolicies, Policies, PolicyFailure};
-pub use portolan_cluster_model::sealed::SEALED;
 pub use portolan_engine::{Severity, TlsSettings};
 pub use portolan_sandbox::migration::{Budget, Trigger};
+pub use sealed::SEALED;
 pub use service::{ClusterAtSites, HandoverReport, InstanceReport, NODES_AT_ONCE, NodeDetails};
 pub use service::{
     ClusterStatus, FailoverRequest, ImportRequest, JobAction, MigrationRequest, NewCluster,

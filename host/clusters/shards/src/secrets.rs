@@ -8,7 +8,6 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
-use portolan_cluster_model::sealed::{TLS_CONTEXT, context};
 use portolan_consensus::ClusterKey;
 use portolan_engine::{NodeAccess, NodeId, NodeTls, TlsSettings};
 use tokio::time::Instant;
@@ -17,6 +16,7 @@ use zeroize::Zeroizing;
 use crate::error::ShardsError;
 use crate::group::Group;
 use crate::model::{Cluster, Node};
+use crate::sealed::{TLS_CONTEXT, context};
 
 /// Settings for TLS that were not used for so long leave the memory when others are opened.
 const UNUSED: Duration = Duration::from_secs(600);

@@ -5,12 +5,11 @@ mod selection;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use portolan_changes::Recorder;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::until_settled;
 use portolan_consensus::{Feature, Txn};
 use portolan_dns::{BindingName, Desired, DomainName, RecordKey, TextFilter, ZoneName, at_name};
-use portolan_proposals::Proposals;
+use portolan_steering::changes::Recorder;
 use portolan_steering::{EditOptions, RefusalView, ZoneDraft};
 use portolan_steering_store::{
     DesiredSets, OwnedSets, Scope, ServicesAt, SetEdit, SteeringError, ZoneCopy, zone_name,
@@ -20,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use self::selection::Selection;
 use crate::existing::{propose, proposer};
+use crate::proposals::Proposals;
 use crate::{Adoption, AdoptionError, ClientRight};
 
 const MAX_NAMES: usize = 10_000;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use portolan_connections::{Connections, CopyBinding};
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::Stored;
 use portolan_dns::{BindingName, Observation, ZoneName};
+use portolan_steering::connections::{Connections, CopyBinding};
 use portolan_steering::{Steering, ZoneDraft};
 use portolan_steering_store::{Binding, Scope, SteeringError, SteeringStore, ZoneCopy, keys};
 use tokio::sync::Mutex;

@@ -3,7 +3,7 @@
 use portolan_dns::{
     Desired, DomainName, Observation, RecordKey, RecordSet, Ttl, ZoneName, at_name, cannot_coexist,
 };
-use portolan_records::RecordSpec;
+use portolan_steering_store::records::RecordSpec;
 
 /// The beginning of the TXT values with which external-dns marks its records.
 const EXTERNAL_DNS: &str = "heritage=external-dns";

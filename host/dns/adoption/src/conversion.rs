@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_changes::Recorder;
 use portolan_consensus::documents::{PutDocument as _, Stored, encode, until_settled};
 use portolan_consensus::{Space, Txn};
 use portolan_dns::{BindingName, DomainName, RecordData, RecordKey, ZoneName};
 use portolan_lines::{Owners, Served, Surroundings, assign, beyond_its_zone, why_unserved};
-use portolan_proposals::{ServiceChoices, ServiceProposal};
+use portolan_steering::changes::Recorder;
 use portolan_steering::{EditOptions, ZoneDraft};
 use portolan_steering_store::{
     Scope, SetEdit, SnapshotHealth, SteeringError, SteeringSnapshot, keys, zone_name,
@@ -18,6 +17,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::existing::proposer;
+use crate::proposals::{ServiceChoices, ServiceProposal};
 use crate::{Adoption, AdoptionError, ClientRight};
 
 /// A proposal for a name, and what follows from it at the providers.

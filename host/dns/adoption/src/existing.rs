@@ -9,7 +9,6 @@ use portolan_dns::{
     BindingName, DnsProvider as _, LineCode, LineMap, Observation, RecordData, RecordKey,
     RecordSet, RecordType, TextFilter, ZoneName, unicode_name,
 };
-use portolan_proposals::{Proposals, Proposer};
 use portolan_steering_store::{
     DesiredSets, Scope, SteeringError, SteeringSnapshot, keys, zone_name,
 };
@@ -17,6 +16,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::paging::{page, text_filter};
+use crate::proposals::{Proposals, Proposer};
 use crate::{Adoption, AdoptionError, ClientRight};
 
 /// Which record sets of a zone to list.

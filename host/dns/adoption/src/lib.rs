@@ -18,6 +18,7 @@ mod error;
 mod existing;
 mod managed;
 mod paging;
+mod proposals;
 mod readings;
 
 pub use account::{AccountFilter, AccountListing, ListedZone};
@@ -26,4 +27,5 @@ pub use adoption::{Adoption, ClientRight};
 pub use conversion::{ProviderChange, ServiceConversion};
 pub use error::AdoptionError;
 pub use existing::{ExistingFilter, ExistingSet, ExistingSets, ProposalFilter, SetState};
-pub use portolan_proposals::{Proposals, ServiceChoices};
+
+pub use self::proposals::{Proposals, ServiceChoices};

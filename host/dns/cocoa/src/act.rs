@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use portolan_cocoa_wire::{ClusterInfo, Hidden};
 use portolan_consensus::documents::{encode, until_settled};
 use portolan_consensus::{Consistency, Feature, Revision, Space, Txn};
 use portolan_dns::BindingName;
@@ -22,6 +21,7 @@ use crate::role::DeploymentRole;
 use crate::show::{MemberFacts, show};
 use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::{ALI_HOST, ALI_PLUGIN};
+use crate::wire::{ClusterInfo, Hidden};
 
 /// Everything that this member knows, in the format of the contract. A member answers with or without a
 /// quorum: the question is also whether this member is alive.

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_cocoa_wire::{ManagedService, Timestamp};
 use portolan_consensus::Space;
 use portolan_consensus::documents::Document;
 use portolan_dns::{ServiceName, SiteCode};
@@ -10,6 +9,7 @@ use portolan_keyring::{Sealed, SealedDocuments, Secrets};
 use serde::{Deserialize, Serialize};
 
 use crate::vocabulary::{Isps, NetworkType};
+use crate::wire::{ManagedService, Timestamp};
 
 /// Its key among the documents of steering.
 pub(crate) const KEY: &str = "contract";

@@ -20,10 +20,9 @@ mod nodes;
 mod platforms;
 mod services;
 
-use portolan_cocoa_wire::ClusterInfo;
-
 use self::desired::DesiredDeployment;
 use crate::snapshot::DeploymentSnapshot;
+use crate::wire::ClusterInfo;
 
 /// Converts a push, based on the current state.
 pub(crate) fn convert(info: &ClusterInfo, snapshot: &DeploymentSnapshot) -> DesiredDeployment {

@@ -29,6 +29,7 @@ mod role;
 mod show;
 mod snapshot;
 mod vocabulary;
+pub mod wire;
 
 pub use act::{PushOutcome, apply_push, cluster_info};
 pub use contract_data::SEALED;

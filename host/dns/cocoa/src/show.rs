@@ -2,9 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_cocoa_wire::{
-    CloudPlatform, ClusterInfo, Hidden, ManagedService, NodeInfo, Timestamp,
-};
 use portolan_consensus::MemberId;
 use portolan_health::Pace;
 use portolan_lines::{Service, Site};
@@ -13,6 +10,7 @@ use crate::contract_data::{NodeData, key};
 use crate::liveness::SiteLiveness;
 use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::{Isps, NetworkType, is_known};
+use crate::wire::{CloudPlatform, ClusterInfo, Hidden, ManagedService, NodeInfo, Timestamp};
 
 /// The contract's words for the role of a node.
 const LEADER: &str = "leader";

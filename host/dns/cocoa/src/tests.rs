@@ -5,7 +5,6 @@ mod refused;
 
 use std::sync::Arc;
 
-use portolan_cocoa_wire::ClusterInfo;
 use portolan_consensus::{Member, Options, testing};
 use portolan_dns::fixtures::zone;
 use portolan_dns::twin::{Twin, Twins};
@@ -16,6 +15,8 @@ use portolan_steering::{
 use prometheus::Registry;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+
+use crate::wire::ClusterInfo;
 
 /// How a Go program writes a time that was never set.
 const ZERO_TIME: &str = "0001-01-01T00:00:00Z";

@@ -66,7 +66,7 @@ pub use paused::leave_out_paused;
 pub use plan::{
     Action, ActionKind, Desired, Normalized, Owned, Ownership, Plan, PlanInput, Refusal,
 };
-pub use portolan_address::{Family, embedded_ipv4, is_global};
+pub use portolan_types::address::{Family, embedded_ipv4, is_global};
 pub use provider::{
     Caps, Change, DnsProvider, Features, Line, Outcome, PerItem, ProviderError, RecordPage, Zone,
     ZonePage,

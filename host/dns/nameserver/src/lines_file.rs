@@ -16,7 +16,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 use portolan_dns::LineCode;
 use portolan_networks::{LineList, LineMatch, LineTable, ListEntry};
-use portolan_text::Kind;
+use portolan_types::text::Kind;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -245,7 +245,7 @@ impl Followed {
             return false;
         }
         self.stamp = stamp;
-        let list = match portolan_text::read(path, Kind::Lines) {
+        let list = match portolan_types::text::read(path, Kind::Lines) {
             Ok(text) => LineList::parse(&text, line.as_ref()),
             Err(error) => {
                 // An error of the machine may pass without a change of the file.

@@ -3,7 +3,7 @@
 use std::io::Read as _;
 
 use flate2::read::MultiGzDecoder;
-use portolan_text::max_unpacked;
+use portolan_types::text::max_unpacked;
 
 use crate::error::NetworksError;
 use crate::read::MAX_FILE_BYTES;

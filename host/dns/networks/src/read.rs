@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use portolan_dns::LineCode;
-use portolan_text::{Kind, decode};
+use portolan_types::text::{Kind, decode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

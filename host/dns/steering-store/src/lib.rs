@@ -17,6 +17,7 @@ mod merged;
 mod options;
 mod own_line;
 pub mod per_name;
+pub mod records;
 mod scope;
 mod snapshot;
 mod status;

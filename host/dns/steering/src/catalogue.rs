@@ -13,9 +13,7 @@ mod sites;
 
 use std::sync::Arc;
 
-use portolan_connections::Connections;
 use portolan_consensus::{Feature, Member};
-use portolan_policies::Policies;
 use portolan_steering_store::{SteeringError, SteeringStore};
 use portolan_types::Revision;
 
@@ -29,6 +27,8 @@ pub use self::records::{
 pub use self::services::{OwnerView, ReleasedLines, ServiceSpec, ServiceView, Services};
 pub use self::services::{ServicePage, ServiceQuery};
 pub use self::sites::{SiteOrder, SiteSpec, SiteView, Sites};
+use crate::connections::Connections;
+use crate::policies::Policies;
 
 /// The catalogue of the desired state. It works on any member, and changes nothing but the store.
 pub struct Catalogue {

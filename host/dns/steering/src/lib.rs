@@ -19,11 +19,16 @@
 #![forbid(unsafe_code)]
 
 mod catalogue;
+pub mod changes;
+pub mod connections;
 mod hosts;
 mod line_copies;
+pub mod line_data;
 mod meter;
+pub mod monitor;
 mod overview;
 mod planner;
+pub mod policies;
 mod reconciler;
 mod steering;
 mod survivor;
@@ -32,15 +37,8 @@ mod verify;
 pub use catalogue::*;
 pub use overview::{Overview, TROUBLES};
 pub use planner::{Clusters, NoClusters, NodesUnknown, PlacedNode, Planner, ZoneDraft};
-pub use portolan_connections::provider_tests::ProviderTest;
-pub use portolan_connections::{PluginProviders, connect_to};
 pub use portolan_health::LineBasis;
-pub use portolan_line_data::LineData;
 pub use portolan_lines::{FigureReport, Figures, LineOutage, Reachability};
-pub use portolan_monitor::{
-    AddressTracker, CheckView, HealthMonitor, LatencyStep, LineHealthView, LineSiteView, Probes,
-    PushOutcome, SiteReport,
-};
 pub use portolan_steering_store::{
     Binding, ErrorKind, EventKind, EventLog, HistoryEntry, SEALED, SteeringError, SteeringEvent,
     SteeringOptions, SteeringStore, ZoneChange, ZoneHistories,
@@ -53,6 +51,14 @@ pub use reconciler::{
 pub use steering::{Ports, Steering};
 pub use survivor::{SurvivorPlan, SurvivorSupervisor, SurvivorView};
 pub use verify::{Verification, ZoneVerifier, holds_addresses};
+
+pub use self::connections::provider_tests::ProviderTest;
+pub use self::connections::{PluginProviders, connect_to};
+pub use self::line_data::LineData;
+pub use self::monitor::{
+    AddressTracker, CheckView, HealthMonitor, LatencyStep, LineHealthView, LineSiteView, Probes,
+    PushOutcome, SiteReport,
+};
 
 #[cfg(test)]
 mod tests;

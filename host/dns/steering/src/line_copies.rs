@@ -9,7 +9,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_connections::{Connections, ProviderCalls};
 use portolan_consensus::{Consistency, Space, Worker};
 use portolan_dns::{
     Change, DnsProvider as _, DomainName, LineCode, Outcome, RecordData, RecordKey, RecordSet,
@@ -20,6 +19,8 @@ use portolan_steering_store::{SteeringStore, keys};
 use portolan_types::Revision;
 use portolan_verify::imported_lines;
 use tokio::sync::watch;
+
+use crate::connections::{Connections, ProviderCalls};
 
 /// A copy is written in one request, and PowerDNS takes 2 MB in one unless it is told otherwise. The plugin also reads
 /// the whole zone for each call, a failover's too.

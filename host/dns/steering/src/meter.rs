@@ -1,8 +1,9 @@
 //! Metrics: `portolan_dns_*`.
 
 use portolan_dns::{BindingName, ZoneName};
-use portolan_monitor::HealthMeter;
 use prometheus::{GaugeVec, IntCounterVec, IntGaugeVec, Opts, Registry};
+
+use crate::monitor::HealthMeter;
 
 /// Steering's metrics. Only the leader has those of zones. They are removed when its leadership ends.
 pub(crate) struct Meter {

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::ZoneName;
-use portolan_monitor::site_troubles;
 use portolan_steering_store::{SteeringError, SteeringEvent, keys};
 use portolan_types::{Trouble, TroubleKind, now_ms};
 
 use crate::catalogue::SiteView;
+use crate::monitor::site_troubles;
 use crate::reconciler::{ZoneStatus, by_zone, zone_troubles};
 use crate::steering::Steering;
 use crate::verify::verification_troubles;
@@ -54,7 +54,7 @@ impl Steering {
         zones: &[ZoneStatus],
     ) -> Result<Vec<Trouble>, SteeringError> {
         let mut open = site_troubles(&self.store.snapshot(), now_ms());
-        open.extend(portolan_policies::troubles(&self.store.snapshot()));
+        open.extend(crate::policies::troubles(&self.store.snapshot()));
         let copies = self.store.copies(Stale).await?;
         open.extend(zones.iter().flat_map(|it| zone_troubles(it, &copies)));
         open.extend(verification_troubles(&self.store, &copies).await?);

@@ -10,7 +10,6 @@ mod wildcards;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use portolan_connections::{BindingWatch, Connections, CopyBinding, ProviderCalls};
 use portolan_consensus::Consistency::{self, Stale};
 use portolan_dns::{
     Caps, Desired, DnsProvider as _, DomainName, LineCode, Observation, Ownership, Plan, RecordKey,
@@ -30,6 +29,7 @@ use self::comparison::{Compared, Comparer};
 pub use self::draft::ZoneDraft;
 pub(crate) use self::ownership::OwnershipIndex;
 pub(crate) use self::wildcards::is_below_wildcard;
+use crate::connections::{BindingWatch, Connections, CopyBinding, ProviderCalls};
 use crate::survivor::{MovePermit, SurvivorSupervisor};
 
 /// How many record sets are listed whose names are outside of their zone.

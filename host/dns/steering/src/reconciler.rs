@@ -18,7 +18,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::StreamExt as _;
-use portolan_connections::Connections;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::encode;
 use portolan_consensus::{Feature, Space, Txn};
@@ -37,6 +36,7 @@ use serde::{Deserialize, Serialize};
 pub use self::plans::{ActionView, ChangeError, PlanView};
 pub(crate) use self::scheduler::Scheduler;
 pub(crate) use self::statuses::{ZoneStatuses, by_zone, zone_troubles};
+use crate::connections::Connections;
 use crate::meter::Meter;
 use crate::planner::Planner;
 use crate::verify::Inboxes;

@@ -4,23 +4,23 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_connections::{Connections, leaders_quota};
 use portolan_consensus::{Member, Worker};
 use portolan_dns::Providers;
 use portolan_health::Detector;
-use portolan_line_data::LineData;
-use portolan_monitor::{AddressTracker, Evaluator, HealthMonitor, Probes};
-use portolan_policies::Policies;
 use portolan_steering_store::{SteeringError, SteeringOptions, SteeringStore};
 use portolan_verify::Verifier;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
 use crate::catalogue::Catalogue;
+use crate::connections::{Connections, leaders_quota};
 use crate::hosts::resolve_hosts;
 use crate::line_copies::LineCopies;
+use crate::line_data::LineData;
 use crate::meter::Meter;
+use crate::monitor::{AddressTracker, Evaluator, HealthMonitor, Probes};
 use crate::planner::{Clusters, Planner};
+use crate::policies::Policies;
 use crate::reconciler::{Reconciler, Scheduler, ZoneStatuses};
 use crate::survivor::SurvivorSupervisor;
 use crate::verify::{ZoneVerifier, measure_delays, watch_zones};
@@ -167,7 +167,7 @@ impl Steering {
     /// the zones in the desired state.
     pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
         leaders_quota::answer(&self.connections);
-        portolan_connections::provider_tests::answer(&self.connections);
+        crate::connections::provider_tests::answer(&self.connections);
         let member = self.member();
         let lead = |term, worker| Arc::clone(&self).lead(term, worker);
         tokio::join!(
@@ -190,7 +190,7 @@ impl Steering {
         let copying = term
             .clone()
             .run_until_cancelled_owned(copies.run(worker.part("line-copies")));
-        let sweeping = portolan_changes::sweep_histories(&self.store, worker.part("history"));
+        let sweeping = crate::changes::sweep_histories(&self.store, worker.part("history"));
         let sweeping = term.clone().run_until_cancelled_owned(sweeping);
         let advising = self.policies.lead(term.clone(), worker.part("policies"));
         // Only its parts have something to report.

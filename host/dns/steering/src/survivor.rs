@@ -28,9 +28,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use portolan_connections::Connections;
 use portolan_dns::ZoneName;
-use portolan_monitor::OwnObservations;
 use portolan_steering_store::SteeringStore;
 use portolan_survivor::{LineKey, Quorum, SiteName};
 use portolan_types::MemberId;
@@ -46,7 +44,9 @@ pub use self::plans::SurvivorPlan;
 use self::plans::plans;
 use self::quorum::QuorumWatch;
 use self::zone_runner::ZoneRunner;
+use crate::connections::Connections;
 use crate::meter::Meter;
+use crate::monitor::OwnObservations;
 
 /// The state of survivor mode in one zone, as `GET /api/v1/dns/survivor` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

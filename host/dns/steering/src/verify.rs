@@ -17,7 +17,6 @@ mod zone_watch;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_connections::{Connections, CopyBinding};
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::Space;
 use portolan_dns::{DomainName, ZoneName};
@@ -33,6 +32,7 @@ pub(crate) use self::inbox::Inboxes;
 pub use self::now::Verification;
 pub(crate) use self::troubles::verification_troubles;
 pub(crate) use self::zone_watch::watch_zones;
+use crate::connections::{Connections, CopyBinding};
 use crate::planner::{Composition, Planner};
 
 /// Verifies the names of services: on request on any member, and all the time on the leader.

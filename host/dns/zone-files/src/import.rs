@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use portolan_dns::{DomainName, InvalidValue, LineCode, RecordKey, RecordType, ZoneName, at_name};
-use portolan_records::RecordSpec;
+use portolan_steering_store::records::RecordSpec;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

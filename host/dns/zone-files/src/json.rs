@@ -1,8 +1,8 @@
 //! Reads Portolan's own JSON: the answer of `GET …/records`, or only its list.
 
 use portolan_dns::{DomainName, InvalidValue, RecordType, ZoneName};
-use portolan_records::RecordSpec;
-use portolan_text::{MAX_TREE_BYTES, tree_bytes};
+use portolan_steering_store::records::RecordSpec;
+use portolan_types::text::{MAX_TREE_BYTES, tree_bytes};
 use serde_json::Value;
 
 use crate::DesiredSet;

@@ -23,6 +23,7 @@ mod read;
 mod route53;
 mod sets;
 mod table;
+pub mod tables;
 #[cfg(test)]
 mod tests;
 mod zone_file;
@@ -31,8 +32,9 @@ pub use diff::{DiffCounts, SetDiff, ZoneDiff};
 pub use export::{ExportFormat, lacks_name_servers, name_servers};
 pub use import::{CheckAnswer, CheckedImport, FileImport, ImportOptions, ImportReport};
 pub use note::ImportNote;
-pub use portolan_tables::WorkbookFormat;
 pub use read::{ImportContext, ImportError, ReadIncluded};
 pub use sets::{DesiredSet, ZoneSets, from_specs, to_specs};
 pub use table::write_table;
 pub use zone_file::write_zone_file;
+
+pub use self::tables::WorkbookFormat;

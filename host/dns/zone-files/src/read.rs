@@ -3,12 +3,12 @@
 use std::io;
 
 use portolan_dns::{InvalidValue, LineCode, ZoneName};
-use portolan_tables::{TableError, WorkbookFormat};
-use portolan_text::{Kind, decode};
+use portolan_types::text::{Kind, decode};
 
 use crate::file_records::FileRecords;
 use crate::json::read_json;
 use crate::table::{NO_HEADER, delimited_sheet, read_sheets, resembles_table};
+use crate::tables::{TableError, WorkbookFormat};
 use crate::zone_file::read_zone_file;
 
 /// The most records of a JSON document, and the most lines of a zone file that is not larger for them.

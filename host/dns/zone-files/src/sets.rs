@@ -5,7 +5,7 @@ use std::fmt;
 
 use portolan_dns::{DomainName, InvalidValue, RecordKey, RecordValue, Ttl, canonical};
 use portolan_rdata::with_dots;
-use portolan_records::{RecordSpec, ValueSpec};
+use portolan_steering_store::records::{RecordSpec, ValueSpec};
 
 /// All desired record sets of a zone.
 pub type ZoneSets = BTreeMap<RecordKey, DesiredSet>;

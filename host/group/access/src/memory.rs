@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use portolan_text::MAX_TREE_BYTES as BUILT;
+use portolan_types::text::MAX_TREE_BYTES as BUILT;
 use tokio::sync::Semaphore;
 
 const MIB: usize = 1 << 20;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use portolan_text::SecretText;
+use portolan_types::text::SecretText;
 use serde::{Deserialize, Serialize};
 
 use crate::token::TokenHash;

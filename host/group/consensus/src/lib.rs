@@ -39,6 +39,7 @@ mod options;
 mod peers;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+mod transport;
 mod unsound;
 mod upgrade;
 
@@ -83,7 +84,8 @@ pub use portolan_store::{
     Consistency, Event, Guard, Key, MemberId, Op, Page, Record, Revision, Scan, Space, State, Txn,
     Watch, WatchError, files,
 };
-pub use portolan_transport::dial::{PEER_PATH, PEER_PROTOCOL, TLS_REQUIRED};
-pub use portolan_transport::within;
 pub use upgrade::features::{Feature, FeatureLevel};
 pub use upgrade::versions::{FEATURES, Versions};
+
+pub use self::transport::dial::{PEER_PATH, PEER_PROTOCOL, TLS_REQUIRED};
+pub use self::transport::within;

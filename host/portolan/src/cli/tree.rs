@@ -6,7 +6,7 @@ use std::iter::successors;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, CommandFactory as _, Error, FromArgMatches as _};
-use portolan_session::{EXIT_CODES, SERVER_HEADING};
+use portolan_commands::session::{EXIT_CODES, SERVER_HEADING};
 
 use super::{Cli, LOCAL, examples};
 

@@ -6,8 +6,8 @@ use portolan_alerts::SendOptions;
 use portolan_consensus::Member;
 use portolan_sentinel::SentinelOptions;
 use portolan_shards::Shards;
-use portolan_site_data::SiteData;
-use portolan_site_traffic::SiteTraffic;
+use portolan_sites::data::SiteData;
+use portolan_sites::traffic::SiteTraffic;
 use portolan_sites::{HookCaller, Ports};
 use portolan_steering::Steering;
 

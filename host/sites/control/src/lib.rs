@@ -16,6 +16,7 @@
 
 mod caller;
 mod catalogue;
+pub mod data;
 mod forecaster;
 mod group_evidence;
 mod leader;
@@ -27,6 +28,7 @@ mod stalls;
 mod store;
 #[cfg(test)]
 mod tests;
+pub mod traffic;
 mod witness;
 
 pub use caller::HookCaller;

@@ -22,6 +22,7 @@ mod gauges;
 mod monitor;
 mod notifier;
 mod report;
+pub mod search;
 mod site_alarms;
 mod status;
 mod webhooks;

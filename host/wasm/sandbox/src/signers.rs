@@ -37,7 +37,7 @@ impl Package {
             }
         };
         Ok(Self {
-            component: portolan_text::read_component(component)?,
+            component: portolan_types::text::read_component(component)?,
             signature,
         })
     }

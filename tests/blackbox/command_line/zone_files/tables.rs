@@ -1,6 +1,6 @@
 //! The table of a vendor becomes what clients get, over HTTP and on the command line.
 
-use portolan_tables::fixtures::xlsx;
+use portolan_zone_files::tables::fixtures::xlsx;
 use serde_json::json;
 
 use super::{Scene, ZONE};

@@ -1,7 +1,7 @@
 //! The settings of line sources. Their networks are data, which is downloaded or imported.
 
 use portolan_dns::InvalidField;
-use portolan_line_data::LineSourceSpec;
+use portolan_steering::line_data::LineSourceSpec;
 use schemars::SchemaGenerator;
 use secrecy::ExposeSecret as _;
 use serde_json::Value;

@@ -7,7 +7,7 @@ use portolan_api_types::changes::{
     RevertSpec,
 };
 use portolan_api_types::dns::ROOT;
-use portolan_changes::ChangeLog;
+use portolan_steering::changes::ChangeLog;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;

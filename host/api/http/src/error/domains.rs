@@ -12,10 +12,10 @@ use portolan_dnssec::DnssecError;
 use portolan_engine::NodeError;
 use portolan_keyring::KeyringError;
 use portolan_kv::KvError;
-use portolan_line_data::LineDataError;
 use portolan_plugins::PluginsError;
 use portolan_shards::ShardsError;
 use portolan_site_model::SitesError;
+use portolan_steering::line_data::LineDataError;
 use portolan_steering::{ErrorKind, SteeringError};
 use portolan_troubles::WebhooksError;
 

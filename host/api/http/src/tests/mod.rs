@@ -17,8 +17,8 @@ use portolan_keyring::{KeyOptions, Keyring};
 use portolan_plugins::{PluginTrust, TrustMode};
 use portolan_sandbox::{Plugins, Sandbox, SandboxOptions};
 use portolan_shards::{Shards, ShardsOptions};
-use portolan_site_data::SiteData;
-use portolan_site_traffic::SiteTraffic;
+use portolan_sites::data::SiteData;
+use portolan_sites::traffic::SiteTraffic;
 use portolan_sites::{HookCaller, Sites};
 use portolan_steering::{
     NoClusters, PluginProviders, Ports, Steering, SteeringOptions, Verifier, VerifyOptions,

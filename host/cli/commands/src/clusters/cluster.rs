@@ -2,7 +2,6 @@
 
 use clap::Subcommand;
 use portolan_api_types::clusters::{self as api, PasswordBody};
-use portolan_maintenance::Roll;
 use portolan_shards::{ClusterRef, Name};
 use secrecy::ExposeSecret as _;
 use serde_json::json;
@@ -16,6 +15,7 @@ use super::output::{done, show};
 use super::overview::overview;
 use super::password::PasswordSource;
 use super::settings::{self, Changes};
+use crate::maintenance::Roll;
 use crate::signals::Signals;
 use crate::{ClientError, Run, Session};
 

@@ -1,7 +1,7 @@
 //! Lists of what is in clusters: in one, in those of a namespace, or in all.
 
 use portolan_access::{Rule, Scope, Verb};
-use portolan_api_client::{CallError, Reply};
+use portolan_api_types::client::{CallError, Reply};
 use portolan_api_types::{Call, access, clusters as api};
 use portolan_shards::{ClusterRef, Name};
 use serde::de::DeserializeOwned;

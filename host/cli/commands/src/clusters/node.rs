@@ -3,7 +3,6 @@
 use clap::Subcommand;
 use portolan_api_types::clusters::{self as api, NodeBody, NodeChangeBody};
 use portolan_engine::{NodeAddr, NodeId, Role};
-use portolan_maintenance::{DrainNode, ResumeNode};
 use portolan_shards::ClusterRef;
 use serde_json::Value;
 
@@ -12,6 +11,7 @@ use super::output::{done, show_any};
 use super::password::PasswordSource;
 use super::placement::PlacementChanges;
 use super::words::one_of;
+use crate::maintenance::{DrainNode, ResumeNode};
 use crate::table::{json_text, or_empty, table};
 use crate::{ClientError, Run, Session, resource};
 

@@ -1,7 +1,7 @@
 //! Prints answers about clusters, which wrap their `data` and may say which nodes a change has not reached.
 
-use portolan_api_client::Reply;
 use portolan_api_types::Call;
+use portolan_api_types::client::Reply;
 use portolan_api_types::clusters::Envelope;
 use portolan_shards::PushReport;
 use serde::Deserialize as _;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use portolan_api_types::clusters::NodesBody;
 use portolan_engine::NodeAddr;
-use portolan_text::SecretText;
+use portolan_types::text::SecretText;
 use secrecy::{ExposeSecret as _, SecretString};
 
 use crate::ClientError;

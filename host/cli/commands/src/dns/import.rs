@@ -6,8 +6,8 @@ mod steps;
 use std::path::PathBuf;
 
 use clap::Args;
-use portolan_api_client::{Server, check_secret};
 use portolan_api_types::Call;
+use portolan_api_types::client::{Server, check_secret};
 use portolan_api_types::dns::{ProviderResource, ServiceResource, SiteResource};
 use portolan_api_types::resource::Resource as _;
 use portolan_cocoa::{ImportedResource, ResourceKind, import};

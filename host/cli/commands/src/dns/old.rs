@@ -1,15 +1,15 @@
 //! The spellings of earlier releases that are more than another name of a command. They work, and no help shows them.
 
 use clap::Subcommand;
-use portolan_api_client::Client;
+use portolan_api_types::client::Client;
 use portolan_dns::SiteCode;
-use portolan_gateways::WebhookProvider;
 
 use super::events::DnsEvents;
 use super::of_gateway;
 use super::records::RecordsCommand;
 use super::sites::SiteCommand;
 use super::zones::ZoneCommand;
+use crate::gateways::WebhookProvider;
 use crate::webhook::WebhookCommand;
 use crate::{ClientError, Run, Session};
 

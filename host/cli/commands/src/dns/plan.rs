@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use portolan_api_client::Reply;
+use portolan_api_types::client::Reply;
 use portolan_api_types::dns::{
     self, ActionView, ChangeError, PlanView, ZonePlans, ZoneState, is_settled,
 };

@@ -5,8 +5,8 @@ use std::env;
 use std::path::Path;
 
 use clap::Args;
-use portolan_secret_file::read_secret;
-use portolan_text::SecretText;
+use portolan_types::secret_file::read_secret;
+use portolan_types::text::SecretText;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::Value;
 

@@ -10,7 +10,7 @@ mod set;
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use portolan_api_client::CallError;
+use portolan_api_types::client::CallError;
 use portolan_api_types::dns::{self, RecordSpec, RecordsOptions, RecordsView};
 use portolan_dns::ZoneName;
 use portolan_zone_files::{ZoneSets, from_specs};

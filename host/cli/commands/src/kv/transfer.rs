@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use portolan_api_types::kv::TxnStep;
 use portolan_kv::MAX_STEPS;
-use portolan_text::Kind;
+use portolan_types::text::Kind;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

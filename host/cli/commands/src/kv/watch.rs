@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use portolan_api_client::EventStream;
 use portolan_api_types::ErrorReply;
+use portolan_api_types::client::EventStream;
 use portolan_api_types::kv::{self, Item};
 use portolan_types::Revision;
 use tokio::time::{sleep, timeout};

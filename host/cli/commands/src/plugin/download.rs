@@ -6,8 +6,8 @@ use std::error::Error;
 use std::iter;
 use std::time::Duration;
 
-use portolan_api_client::is_loopback;
-use portolan_text::Kind;
+use portolan_api_types::client::is_loopback;
+use portolan_types::text::Kind;
 use reqwest::redirect::{Attempt, Policy};
 use reqwest::{Client, Response, StatusCode, Url};
 
@@ -68,7 +68,7 @@ impl WebFile {
             return Ok(None);
         }
         let body = self.body(response, MAX_SIGNATURE_BYTES).await?;
-        let text = body.and_then(|body| portolan_text::decode(body, Kind::Key).ok());
+        let text = body.and_then(|body| portolan_types::text::decode(body, Kind::Key).ok());
         // Some servers have a page for every path.
         Ok(text.filter(|text| text.starts_with("untrusted comment:")))
     }

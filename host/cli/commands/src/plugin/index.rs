@@ -6,13 +6,13 @@ use std::time::Duration;
 use std::{fs, io};
 
 use clap::Args;
-use portolan_plugin_index::{FILE_NAME, PluginIndex, Timestamp, entries_in};
 use portolan_sandbox::{Package, SecretKey};
-use portolan_text::Kind;
+use portolan_types::text::Kind;
 use secrecy::zeroize::Zeroizing;
 use serde_json::json;
 
 use crate::ClientError;
+use crate::plugin_index::{FILE_NAME, PluginIndex, Timestamp, entries_in};
 use crate::table::count;
 
 /// A directory to write an index of.
@@ -65,7 +65,7 @@ impl Index {
         let wrong = |error: &dyn Display| {
             ClientError::Usage(format!("cannot use {}: {error}", self.key.display()))
         };
-        let text = portolan_text::read(&self.key, Kind::Key).map(Zeroizing::new);
+        let text = portolan_types::text::read(&self.key, Kind::Key).map(Zeroizing::new);
         SecretKey::parse(&text.map_err(|it| wrong(&it))?).map_err(|it| wrong(&it))
     }
 }

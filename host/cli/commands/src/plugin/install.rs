@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use portolan_api_client::CallError;
+use portolan_api_types::client::CallError;
 use portolan_api_types::plugins::{self, PluginView};
 use portolan_plugins::VersionDiff;
 use portolan_sandbox::{Inspected, PluginState};

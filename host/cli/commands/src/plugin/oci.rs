@@ -180,7 +180,8 @@ fn image(reference: &str) -> Result<Reference, ClientError> {
 /// Only a registry on this machine is asked without TLS.
 fn is_loopback(registry: &str) -> bool {
     let url = Url::parse(&format!("http://{registry}")).ok();
-    url.as_ref().is_some_and(portolan_api_client::is_loopback)
+    url.as_ref()
+        .is_some_and(portolan_api_types::client::is_loopback)
 }
 
 fn causes(error: &OciDistributionError) -> String {

@@ -6,14 +6,14 @@ use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use portolan_plugin_index::{FILE_NAME, IndexEntry, Location, MAX_BYTES, PluginIndex, Timestamp};
 use portolan_sandbox::{Package, PublicKey};
-use portolan_text::Kind;
+use portolan_types::text::Kind;
 use serde_json::json;
 
 use super::download::WebFile;
 use super::facts;
 use crate::ClientError;
+use crate::plugin_index::{FILE_NAME, IndexEntry, Location, MAX_BYTES, PluginIndex, Timestamp};
 
 /// The variable that names an index of plugins.
 pub const INDEX_VARIABLE: &str = "PORTOLAN_PLUGIN_INDEX";
@@ -122,9 +122,10 @@ impl Place {
             Self::Web(file) => return file.download(MAX_BYTES).await,
             Self::File(file) => file,
         };
-        let bytes = File::open(file).and_then(|it| portolan_text::read_bytes(it, Kind::Json));
+        let bytes =
+            File::open(file).and_then(|it| portolan_types::text::read_bytes(it, Kind::Json));
         let beside = Package::signature_file(file);
-        let signature = match portolan_text::read(&beside, Kind::Key) {
+        let signature = match portolan_types::text::read(&beside, Kind::Key) {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             text => Some(text.map_err(unreadable(&beside))?),
         };

@@ -6,9 +6,9 @@ use portolan_dns::{
     Action, Desired, DomainName, Plan, RecordKey, RecordSet, at_name, cannot_coexist,
 };
 use portolan_lines::{record_key, service_lines};
-use portolan_records::check_name_sets;
 use portolan_steering::ZoneDraft;
 use portolan_steering_store::SteeringError;
+use portolan_steering_store::records::check_name_sets;
 
 use crate::candidates;
 

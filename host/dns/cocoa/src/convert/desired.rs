@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_cocoa_wire::{Hidden, ManagedService};
 use portolan_dns::{BindingName, ServiceName, SiteCode, ZoneName};
 use portolan_lines::{Service, Site};
 use portolan_steering::SteeringError;
@@ -10,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::contract_data::{ContractData, key};
+use crate::wire::{Hidden, ManagedService};
 
 /// The desired state.
 #[derive(Default)]

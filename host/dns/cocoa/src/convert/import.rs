@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use portolan_cocoa_wire::{CloudPlatform, ClusterInfo, NodeInfo};
 use portolan_dns::{Family, SiteCode, ZoneName, is_global};
 use serde_json::{Map, Value, json};
 use url::Url;
@@ -14,6 +13,7 @@ use url::Url;
 use super::listing::{ListedService, Listing};
 use super::platforms;
 use crate::vocabulary::{ALI, ALI_HOST, ALI_PLUGIN, ALI_TTL, NONE};
+use crate::wire::{CloudPlatform, ClusterInfo, NodeInfo};
 
 /// The result of an import's conversion.
 #[derive(Debug, Default)]

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use portolan_cocoa_wire::{ClusterInfo, ManagedService};
 use portolan_dns::{DomainName, ServiceName, ZoneName};
 
 use super::desired::at;
+use crate::wire::{ClusterInfo, ManagedService};
 
 /// The services of a deployment, each once.
 #[derive(Default)]

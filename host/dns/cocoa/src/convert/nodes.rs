@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_cocoa_wire::NodeInfo;
 use portolan_consensus::MemberId;
 use portolan_dns::{Family, SiteCode};
 use portolan_health::{BySources, Detection};
@@ -15,6 +14,7 @@ use crate::contract_data::{NodeData, key};
 use crate::show;
 use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::{Isps, NetworkType, is_known};
+use crate::wire::NodeInfo;
 
 /// Converts the list of all nodes.
 pub(super) fn convert(

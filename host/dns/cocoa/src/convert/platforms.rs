@@ -1,12 +1,12 @@
 //! Converts platforms to bindings.
 
-use portolan_cocoa_wire::{CloudPlatform, ClusterInfo, Hidden};
 use portolan_dns::BindingName;
 use portolan_steering::SteeringError;
 
 use super::desired::{BindingChange, DesiredDeployment, at};
 use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::ALI;
+use crate::wire::{CloudPlatform, ClusterInfo, Hidden};
 
 /// The keys of an account: the contract's name for each, the plugin's name for it, and its value.
 pub(super) fn keys(platform: &CloudPlatform) -> [(&'static str, &'static str, &Hidden); 2] {

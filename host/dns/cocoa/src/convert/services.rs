@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use portolan_cocoa_wire::ClusterInfo;
 use portolan_dns::{BindingName, ServiceName, SiteCode};
 use portolan_lines::{Service, SiteChoice, SitesTarget, Target};
 use portolan_steering::SteeringError;
@@ -13,6 +12,7 @@ use super::listing::{ListedService, Listing};
 use super::platforms;
 use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::ALI_TTL;
+use crate::wire::ClusterInfo;
 
 /// Converts the lists of services: the list of all services, and those of the nodes.
 pub(super) fn convert(

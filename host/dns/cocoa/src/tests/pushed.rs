@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use portolan_cocoa_wire::Timestamp;
 use portolan_consensus::Consistency;
 use serde_json::{Value, json};
 
 use super::{Rig, keys, node, node_of, nodes, pushed, rig, service};
 use crate::snapshot::DeploymentSnapshot;
+use crate::wire::Timestamp;
 
 #[tokio::test]
 async fn what_was_pushed_is_told_again() {

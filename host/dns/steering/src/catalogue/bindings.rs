@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-use portolan_connections::Connections;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Feature;
 use portolan_consensus::Space;
@@ -36,6 +35,7 @@ pub use self::check::AccountZones;
 use self::credentials::{SET, seal_client_key, seal_credentials, seal_proxy_login};
 use self::served::{check_zones, claim_zone, release_zone};
 use super::{check_revision, input};
+use crate::connections::Connections;
 
 /// A binding, as a request gives it.
 #[derive(Debug, Deserialize, JsonSchema)]

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use portolan_connections::Connections;
 use portolan_consensus::Consistency;
 use portolan_dns::{DnsProvider as _, LineCode, ZoneName};
 use portolan_steering_store::SteeringError;
+
+use crate::connections::Connections;
 
 /// Rejects lines that no provider of these zones lists. If a provider cannot be asked, all lines are
 /// accepted. `at` is the path of the request's field.

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_changes::Recorder;
-use portolan_connections::Connections;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Txn;
 use portolan_consensus::documents::until_settled;
@@ -14,6 +12,8 @@ use portolan_steering_store::{
 };
 
 use super::{EditOptions, Records};
+use crate::changes::Recorder;
+use crate::connections::Connections;
 
 impl Records {
     /// Stops managing the record sets that operators have set in a part of a zone.

@@ -12,13 +12,11 @@ mod unheld;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_changes::Recorder;
-use portolan_connections::Connections;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::until_settled;
 use portolan_dns::{BindingName, Desired, RecordKey, RecordType, ZoneName};
-use portolan_records::check_zone;
-pub use portolan_records::{
+use portolan_steering_store::records::check_zone;
+pub use portolan_steering_store::records::{
     EditCounts, EditSpec, EditsSpec, KeySpec, RecordSetPage, RecordSetView, RecordSpec,
     RecordsSpec, SetAddress, SetFilter, SetPatch, SetSource, SetSpec, ValueSpec,
 };
@@ -35,6 +33,8 @@ use self::edit::Attempt;
 pub use self::edit::{EditOptions, Edited};
 use self::refusals::refused_by_all;
 use super::input;
+use crate::changes::Recorder;
+use crate::connections::Connections;
 
 /// A zone's desired record sets, as answers show them. The JSON can be sent back unchanged.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

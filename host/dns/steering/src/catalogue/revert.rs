@@ -3,10 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_changes::{
-    ChangeAction, ChangeLog, Delta, DeltaState, DeltaSubject, Recorder, RevertOutcome,
-    RevertPreview, RevertQuery, RevertSpec, RevertTarget,
-};
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{PutDocument as _, encode, until_settled};
 use portolan_consensus::{Space, Txn};
@@ -21,6 +17,10 @@ use super::conflicts::{may_write, record_of};
 use super::ownership::{giving_up, line_map_of};
 use super::services::shares_records;
 use super::{Catalogue, EditOptions};
+use crate::changes::{
+    ChangeAction, ChangeLog, Delta, DeltaState, DeltaSubject, Recorder, RevertOutcome,
+    RevertPreview, RevertQuery, RevertSpec, RevertTarget,
+};
 
 impl Catalogue {
     /// What a revert would change now.

@@ -8,14 +8,11 @@ mod view;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_changes::record;
-use portolan_connections::Connections;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{Stored, encode, until_settled};
 use portolan_consensus::{Space, Txn};
 use portolan_dns::{Desired, DnsProvider as _, LineCode, RecordKey, ServiceName, SiteCode};
 use portolan_lines::Service;
-use portolan_policies::Policies;
 use portolan_steering_store::{
     DesiredSets, EventKind, NameDocument as _, NameWrite, OwnedSets, Scope, ServicesAt,
     SteeringError, SteeringStore, ZoneCopy, ZoneServices, delete_if, keys, per_name, put_if,
@@ -32,6 +29,9 @@ pub use self::view::{OwnerView, ServiceView};
 use super::conflicts::{LEAVE_THE_LINE, check_hosts_of, may_write, record_of};
 use super::lines::check_lines;
 use super::{check_level, check_revision, input};
+use crate::changes::record;
+use crate::connections::Connections;
+use crate::policies::Policies;
 
 /// A service, as a request gives it. The fields that only answers have are ignored.
 #[derive(Deserialize, JsonSchema)]

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_connections::Connections;
 use portolan_consensus::Consistency::{self, Linearizable, Stale};
 use portolan_consensus::Space;
 use portolan_consensus::documents::{Stored, until_settled};
@@ -21,6 +20,7 @@ use serde_json::Value;
 use super::conflicts::check_host;
 use super::lines::check_lines;
 use super::{check_level, check_revision, input};
+use crate::connections::Connections;
 
 /// A site, as answers show it. Its JSON can be sent back unchanged.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

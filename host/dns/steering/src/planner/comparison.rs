@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use portolan_connections::{CopyBinding, ProviderCalls};
 use portolan_dns::{
     Caps, Desired, DnsProvider as _, LineCode, Observation, Ownership, Plan, PlanInput, RecordKey,
     ZoneName, decide, leave_out_paused, normalize,
@@ -12,6 +11,7 @@ use portolan_lines::{Composed, Served, Site, ZoneContext, fit, spare_unmanaged_n
 use portolan_steering_store::{SteeringError, SteeringSnapshot};
 use portolan_types::now_ms;
 
+use crate::connections::{CopyBinding, ProviderCalls};
 use crate::hosts::cname_targets;
 
 /// What a comparison depends on, besides the desired, the existing and the owned record sets.

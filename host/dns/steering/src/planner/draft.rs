@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use portolan_connections::{CopyBinding, ProviderCalls};
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::{Space, Txn};
 use portolan_dns::{
@@ -19,6 +18,7 @@ use portolan_types::Revision;
 
 use super::comparison::Comparer;
 use super::{OwnershipIndex, Planner, service_names};
+use crate::connections::{CopyBinding, ProviderCalls};
 
 /// A part of a zone at one provider, as the store has it. The caller adds what was read at the provider, changes
 /// what it likes, and gets the plan that a round would make of that.

@@ -12,7 +12,6 @@ mod troubles;
 
 use std::time::Duration;
 
-use portolan_connections::{Postponed, Ticket, backoff, concerns_all};
 use portolan_consensus::Error;
 use portolan_sandbox::quota::Priority;
 use portolan_steering_store::{Scope, SteeringError, ZoneCopy, ZoneState};
@@ -25,6 +24,7 @@ use self::pipeline::Pipeline;
 use super::Reconciler;
 use super::gauges::ZoneGauges;
 use super::zone_memory::ZoneMemory;
+use crate::connections::{Postponed, Ticket, backoff, concerns_all};
 
 /// How often a round reads the zone again because the zone or its documents have changed meanwhile.
 const REREADS: usize = 3;

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use portolan_connections::backoff;
 use portolan_dns::{
     Action, DomainName, Observation, Plan, ProviderError, RecordData, RecordKey, ZoneName,
     held_deletes,
@@ -15,6 +14,7 @@ use portolan_types::now_ms;
 use tokio::time::Instant;
 
 use super::unmanaged::UnmanagedChanges;
+use crate::connections::backoff;
 
 /// A change that was tried and is still due.
 struct Attempts {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_dns::{RecordKey, ZoneName};
-use portolan_monitor::peers;
 use portolan_survivor::LineKey;
 use portolan_types::MemberId;
 use serde::{Deserialize, Serialize};
@@ -16,6 +15,7 @@ use tokio::time::Instant;
 use super::SurvivorSupervisor;
 use super::local_state::monotonic_ms;
 use super::plans::SurvivorPlan;
+use crate::monitor::peers;
 
 /// The question for the state of a zone's lines.
 const LINES: &str = "steering/survivor-lines";

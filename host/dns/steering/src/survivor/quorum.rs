@@ -7,11 +7,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use portolan_consensus::Member;
-use portolan_monitor::peers;
 use portolan_survivor::Quorum;
 use portolan_types::MemberId;
 use tokio::sync::watch;
 use tokio::time::sleep;
+
+use crate::monitor::peers;
 
 /// How often each member checks the group's quorum.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

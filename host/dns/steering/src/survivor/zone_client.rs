@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_connections::{ProviderCalls, Ticket};
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{
     Change, DnsProvider as _, DomainName, LineCode, Outcome, ProviderError, RecordData, RecordKey,
@@ -22,6 +21,7 @@ use super::SurvivorSupervisor;
 use super::local_state::monotonic_ms;
 use super::own_checks::OwnChecks;
 use super::plans::SurvivorPlan;
+use crate::connections::{ProviderCalls, Ticket};
 
 /// The TTL of the records that hold values. Nobody resolves them, and every provider accepts this TTL.
 /// Seconds.

@@ -22,7 +22,6 @@ use portolan_consensus::Feature;
 use portolan_dns::Family;
 use portolan_dns::fixtures::{key, zone};
 use portolan_health::{Check, ProbeFailure, Probed};
-use portolan_monitor::Probes;
 use portolan_steering_store::SteeringOptions;
 use portolan_types::Trouble;
 use portolan_verify::{Verifier, VerifyOptions};
@@ -37,6 +36,7 @@ use super::fixtures::{Rig, eventually};
 use super::mirrors::Vendors;
 use super::name_server::{HOST, HOST_ADDRESSES, LINES, Serving};
 use crate::catalogue::SiteOrder;
+use crate::monitor::Probes;
 
 const STEPS: usize = 16;
 const SITES: u8 = 4;

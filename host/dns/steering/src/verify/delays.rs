@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_connections::CopyBinding;
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::{Feature, Space};
 use portolan_dns::{Action, BindingName, DnsProvider as _, DomainName, LineCode, RecordSet};
@@ -18,6 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use super::ZoneVerifier;
 use super::confirm::holds_addresses;
+use crate::connections::CopyBinding;
 use crate::planner::Survey;
 
 /// The shortest pause before a look is this part of `verify.grace_ms`.

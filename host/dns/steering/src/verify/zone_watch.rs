@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_connections::CopyBinding;
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::decode;
 use portolan_consensus::{Feature, Space};
@@ -20,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::ZoneVerifier;
 use super::inbox::Inbox;
+use crate::connections::CopyBinding;
 
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);

@@ -2,7 +2,8 @@
 
 use portolan_dns::RecordType;
 use portolan_rdata::narrow;
-use portolan_tables::Cell;
+
+use crate::tables::Cell;
 
 /// With these, a cell is a formula or a number to a spreadsheet.
 fn needs_guard(text: &str) -> bool {

@@ -10,7 +10,7 @@
 //!
 //! The other names are guessed from the words of the vendors' consoles.
 
-use portolan_tables::{Row, Sheet, TableError, column_letters, read_delimited};
+use crate::tables::{Row, Sheet, TableError, column_letters, read_delimited};
 
 pub(crate) const NO_HEADER: &str = "this is a table, not a zone file, and no row names its columns; it needs a header with name, type and value (主机记录, 记录类型, 记录值)";
 

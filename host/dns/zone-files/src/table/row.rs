@@ -4,8 +4,7 @@ use portolan_dns::{
     DomainName, LineCode, RecordKey, RecordType, RecordValue, SetId, Ttl, ZoneName,
 };
 use portolan_rdata::{is_known, is_made_by_servers};
-use portolan_records::{RecordSpec, ValueSpec};
-use portolan_tables::{Row, column_letters};
+use portolan_steering_store::records::{RecordSpec, ValueSpec};
 
 use super::cells;
 use super::header::{Column, Dialect, Header};
@@ -14,6 +13,7 @@ use crate::ImportNote;
 use crate::file_records::Doubt;
 use crate::note::{Place, RepeatedNotes};
 use crate::read::ReadOptions;
+use crate::tables::{Row, column_letters};
 
 /// What both vendors give a record without a TTL, in seconds.
 const VENDORS_TTL: i64 = 600;

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_dns::{InvalidValue, ZoneName};
-use portolan_tables::{Row, Sheet, column_letters};
 
 use super::NO_HEADER;
 use super::header::{Column, Dialect, Header};
@@ -13,6 +12,7 @@ use super::sets::join_records;
 use crate::file_records::FileRecords;
 use crate::note::{Place, RepeatedNotes};
 use crate::read::ReadOptions;
+use crate::tables::{Row, Sheet, column_letters};
 
 /// Excel cuts the name of a sheet after so many characters.
 const LONGEST_SHEET_NAME: usize = 31;

@@ -4,10 +4,10 @@ use std::iter::once;
 
 use portolan_dns::{DomainName, ZoneName};
 use portolan_rdata::{is_known, with_dots};
-use portolan_tables::write_csv;
 
 use super::cells::guarded;
 use crate::ZoneSets;
+use crate::tables::write_csv;
 
 const HEADER: [&str; 9] = [
     "name", "type", "line", "value", "ttl", "weight", "status", "set_id", "adopt",

@@ -4,11 +4,11 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use encoding_rs::GBK;
-use portolan_records::RecordSpec;
-use portolan_tables::fixtures::xlsx;
+use portolan_steering_store::records::RecordSpec;
 use serde_json::{Value, json};
 
 use super::{begin_with, listed, zone};
+use crate::tables::fixtures::xlsx;
 use crate::{
     CheckAnswer, CheckedImport, FileImport, ImportOptions, ZoneSets, to_specs, write_table,
 };

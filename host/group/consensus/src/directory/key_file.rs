@@ -19,7 +19,7 @@ pub fn read(data: &Path) -> Result<ClusterKey, StartError> {
         path: path.clone(),
         reason,
     };
-    let text = match portolan_text::read(&path, portolan_text::Kind::Key) {
+    let text = match portolan_types::text::read(&path, portolan_types::text::Kind::Key) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             return Err(bad("there is no such file".into()));
         }

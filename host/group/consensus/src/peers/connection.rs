@@ -8,8 +8,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use portolan_tls::MemberTls;
-use portolan_transport::wire::{self, FRAGMENTS_SINCE};
-use portolan_transport::{Direction, Frame, NOT_AGREED, Part};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
@@ -18,6 +16,8 @@ use tokio::time::{Instant, timeout_at};
 use super::answer;
 use super::link::LinkError;
 use super::message::{Hello, HelloReply, Message};
+use crate::transport::wire::{self, FRAGMENTS_SINCE};
+use crate::transport::{Direction, Frame, NOT_AGREED, Part};
 
 /// Once so many bytes of requests wait for replies, all but the shortest wait for the window, like one long frame.
 const CROWDED: usize = 128 << 10;

@@ -18,12 +18,12 @@ use portolan_store::raft::{Command, Entry, LogId, Membership, Payload, TypeConfi
 use portolan_store::{
     Boot, Chunker, ClusterId, Image, Incarnation, MemberNode, Record, Revision, Space, State, Txn,
 };
-use portolan_transport::{Direction, Frame, NOT_AGREED, Part};
 
 use super::answer::{decode, encode};
 use super::message::*;
 use crate::error::Error;
 use crate::membership::change::MembershipChange;
+use crate::transport::{Direction, Frame, NOT_AGREED, Part};
 use crate::upgrade::Versions;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures");

@@ -8,7 +8,6 @@ use futures_util::future::{BoxFuture, select_ok};
 use parking_lot::Mutex;
 use portolan_store::{Incarnation, MemberId};
 use portolan_tls::MemberName;
-use portolan_transport::{PeerAddress, Rate, dial, within};
 use tokio::runtime::Handle;
 
 use super::connection::Connection;
@@ -17,6 +16,7 @@ use crate::certificates::credentials::Tls;
 use crate::directory::Group;
 use crate::error::Error;
 use crate::monitor::telemetry::Telemetry;
+use crate::transport::{PeerAddress, Rate, dial, within};
 
 /// A member that does not accept a connection within this time counts as down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -12,7 +12,6 @@ use portolan_seal::ClusterKey;
 use portolan_store::raft::{LogId, SnapshotMeta, TypeConfig};
 use portolan_store::{Chunker, IncomingSnapshot, MemberId, Snapshot};
 use portolan_tls::MemberName;
-use portolan_transport::{Direction, Frame, wire};
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -28,6 +27,7 @@ use super::message::{
 use crate::election::{early, eligibility};
 use crate::error::Error;
 use crate::member::{Core, Member};
+use crate::transport::{Direction, Frame, wire};
 
 /// The state of one connection.
 #[derive(Default)]

@@ -1,6 +1,6 @@
 //! A webhook's URL, which is a secret: how it is checked, shown and kept.
 
-use portolan_address::is_global;
+use portolan_types::address::is_global;
 use secrecy::{ExposeSecret as _, SecretString};
 use url::{Host, Url};
 

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use portolan_secret_file::SecretFields;
-use portolan_text::SecretText;
+use portolan_types::secret_file::SecretFields;
+use portolan_types::text::SecretText;
 use rustix::fs::OFlags;
 use secrecy::{ExposeSecret as _, SecretString};
 

@@ -12,7 +12,7 @@ use std::{
     sync::Arc,
 };
 
-use portolan_address::is_global;
+use portolan_types::address::is_global;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
 use crate::Grants;

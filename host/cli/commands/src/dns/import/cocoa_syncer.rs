@@ -1,8 +1,8 @@
 //! Reads the description of a CocoaSyncer deployment (`POST /v1/getClusterInfo`).
 
-use portolan_api_client::{Client, Login};
 use portolan_api_types::Call;
-use portolan_cocoa_wire::{ClusterInfo, NodeAnswer};
+use portolan_api_types::client::{Client, Login};
+use portolan_cocoa::wire::{ClusterInfo, NodeAnswer};
 use reqwest::{Method, Url};
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::json;

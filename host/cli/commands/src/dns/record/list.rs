@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 
 use clap::Args;
-use portolan_api_client::Reply;
+use portolan_api_types::client::Reply;
 use portolan_api_types::record_sets::{self, RecordSetPage, SetFilter, SetSource};
 use portolan_dns::{LineCode, RecordType, ZoneName};
 use serde_json::{Value, json};

@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use portolan_api_client::CallError;
+use portolan_api_types::client::CallError;
 use portolan_api_types::dns::{self, RecordSpec, RecordsOptions, RecordsSpec};
 use portolan_api_types::{Via, adoption};
 use portolan_dns::{LineCode, ZoneName};
-use portolan_text::{Kind, read_bytes};
+use portolan_types::text::{Kind, read_bytes};
 use portolan_zone_files::{
     CheckAnswer, CheckedImport, FileImport, ImportContext, ImportError, ImportOptions,
     lacks_name_servers, to_specs,

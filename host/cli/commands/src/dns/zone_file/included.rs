@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use portolan_text::{Kind, decode, read_bytes};
+use portolan_types::text::{Kind, decode, read_bytes};
 
 /// How many files one import may include, and how many bytes they may have together.
 const MOST: (usize, usize) = (1_000, 64 << 20);

@@ -6,7 +6,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use portolan_api_client::CallError;
+use portolan_api_types::client::CallError;
 use portolan_api_types::kv::{self, Txn, TxnComparison, TxnOutcome, TxnStep};
 use portolan_kv::LeaseId;
 use portolan_types::Revision;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use oci_client::secrets::RegistryAuth;
-use portolan_text::Kind;
+use portolan_types::text::Kind;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -115,7 +115,7 @@ fn canonical(registry: &str) -> &str {
 }
 
 async fn stored(file: &Path, registry: &str, repository: &str) -> Result<Option<Login>, String> {
-    let text = match portolan_text::read(file, Kind::Json) {
+    let text = match portolan_types::text::read(file, Kind::Json) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         text => text.map_err(|error| error.to_string())?,
     };

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use portolan_connections::ProviderCalls;
 use portolan_consensus::Consistency;
 use portolan_dns::{DnsProvider as _, ProviderError, ZoneName, all_zones};
 use portolan_steering_store::{SteeringError, binding_name};
@@ -10,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Bindings, no_binding};
+use crate::connections::ProviderCalls;
 
 /// The zones of an account, compared with those of its binding.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

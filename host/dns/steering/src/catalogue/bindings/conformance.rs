@@ -1,11 +1,11 @@
 //! The conformance suite through a binding.
 
-use portolan_connections::provider_tests::{Order, ProviderTest};
 use portolan_consensus::Consistency::Linearizable;
 use portolan_dns::ZoneName;
 use portolan_steering_store::{SteeringError, binding_name};
 
 use super::{Bindings, no_binding};
+use crate::connections::provider_tests::{Order, ProviderTest};
 
 impl Bindings {
     /// Begins a test in one of a binding's zones, by default its first. One that is under way goes on instead.

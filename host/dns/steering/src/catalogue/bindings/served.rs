@@ -64,7 +64,7 @@ pub(super) async fn claim_zone(
     };
     let holders = serves.iter().flat_map(Serves::holders).cloned();
     let after = Serves::new(holders.chain([joining]));
-    let txn = portolan_changes::begin_history(store, txn, zone);
+    let txn = crate::changes::begin_history(store, txn, zone);
     // An old status would call the provider in sync before anybody has looked.
     let txn = txn.delete(Space::Steering, keys::status(&copy));
     Ok(write_serves(txn, key, revision, after))

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use portolan_connections::connect_to;
 use portolan_consensus::Consistency;
 use portolan_dns::{BindingName, UnsealedBinding};
 use portolan_sandbox::Plugin;
 use portolan_steering_store::SteeringError;
 
 use super::Bindings;
+use crate::connections::connect_to;
 
 impl Bindings {
     /// Tries a version of a plugin for all bindings of that plugin, without any request to the outside. Returns

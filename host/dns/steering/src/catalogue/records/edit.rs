@@ -7,12 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use portolan_changes::Recorder;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{LostRace as _, Stored, encode};
 use portolan_consensus::{Space, Txn};
 use portolan_dns::{BindingName, Desired, DomainName, LineCode, ZoneName};
-use portolan_records::{EditCounts, EditPlace, EditsSpec, NameChange, apply_edits};
+use portolan_steering_store::records::{EditCounts, EditPlace, EditsSpec, NameChange, apply_edits};
 use portolan_steering_store::{
     DesiredSets, NameDocument as _, NameDocuments, Scope, ServicesAt, SetChange, SetEdit,
     SteeringError, ZoneRecords, keys, per_name, revision_of, zone_name,
@@ -25,6 +24,7 @@ use super::Records;
 use crate::catalogue::conflicts::{LEAVE_THE_LINE, record_of};
 use crate::catalogue::lines::check_lines;
 use crate::catalogue::{check_level, check_revision, input};
+use crate::changes::Recorder;
 
 /// How long an edit is tried again because others change the same names.
 const CONTENDS_FOR: Duration = Duration::from_secs(5);

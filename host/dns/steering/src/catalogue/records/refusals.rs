@@ -3,16 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_connections::Connections;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_dns::{
     Desired, DnsProvider as _, DomainName, Observation, RecordKey, RecordType, ZoneName,
     admissible, cannot_coexist, leave_out_paused, normalize,
 };
-use portolan_records::for_shell;
+use portolan_steering_store::records::for_shell;
 use portolan_steering_store::{OwnedSets, Scope, SteeringError, ZoneCopy};
 
 use super::{Records, RefusalView};
+use crate::connections::Connections;
 
 /// Refuses a set that no provider can hold, and a new one that an unmanaged set would keep from being written. The change
 /// of a set that exists does not wait for a remote provider.

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use portolan_changes::Recorder;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{Desired, RecordKey, RecordType, ServiceName, ZoneName};
-use portolan_records::{
+use portolan_steering_store::records::{
     RecordSetPage, RecordSetView, SetAddress, SetFilter, SetOperation, check_tag, instead_of,
     read_page,
 };
@@ -19,6 +18,7 @@ use super::edit::{Attempt, EditOptions, until_won};
 use super::{Records, refusals};
 use crate::catalogue::conflicts::may_write;
 use crate::catalogue::input;
+use crate::changes::Recorder;
 
 /// How long a change waits for what providers say about it. After that it is accepted, and its round finds out.
 const ASKS_WITHIN: Duration = Duration::from_secs(3);

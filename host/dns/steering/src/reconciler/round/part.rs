@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_connections::{Ticket, backoff};
 use portolan_consensus::Consistency;
 use portolan_dns::{Action, ActionKind, DnsProvider as _, DomainName, RecordKey};
 use portolan_steering_store::{RecordTrouble, Scope, SteeringError, ZoneState};
@@ -16,6 +15,7 @@ use tracing::Instrument as _;
 use super::outcome::is_made;
 use super::send::SentChanges;
 use super::{Round, troubles};
+use crate::connections::{Ticket, backoff};
 use crate::planner::{OwnershipIndex, Survey, ended_abnormally};
 use crate::reconciler::zone_memory::ZoneMemory;
 

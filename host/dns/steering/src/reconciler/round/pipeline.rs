@@ -8,12 +8,12 @@ use std::vec::IntoIter;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use portolan_connections::Ticket;
 use portolan_sandbox::quota::Priority;
 use portolan_steering_store::{Scope, SteeringError};
 
 use super::Round;
 use super::part::{ChangedPart, SurveyedPart};
+use crate::connections::Ticket;
 use crate::reconciler::zone_memory::ZoneMemory;
 
 /// How many parts are being read at the same time.

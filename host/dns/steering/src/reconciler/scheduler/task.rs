@@ -5,13 +5,13 @@ use std::mem::{replace, take};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_connections::Ticket;
 use portolan_dns::{DomainName, ZoneName};
 use portolan_sandbox::quota::Priority;
 use portolan_steering_store::Scope;
 use portolan_trace::Cause;
 use tokio::time::Instant;
 
+use crate::connections::Ticket;
 use crate::reconciler::round::NextRound;
 use crate::reconciler::zone_memory::ZoneMemory;
 

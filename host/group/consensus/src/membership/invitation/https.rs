@@ -8,12 +8,12 @@ use http::{Request, header};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper_util::rt::TokioIo;
 use portolan_tls::{ANY_MEMBER, Fingerprint, pinned};
-use portolan_transport::dial;
 use rustls::pki_types::ServerName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::certificates::clocks;
+use crate::transport::dial;
 
 /// Longer than a member waits for a leader, so that its answer arrives.
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -1,0 +1,25 @@
+//! A typed client of the HTTP API, for the command line and the gateways.
+//!
+//! A [`Client`] sends the calls of `portolan-api-types` to any member, and gives a [`Reply`].
+//!
+//! * `members`: which of several members gets a request, and when the next one gets it again. `link` reaches one.
+//! * `stream`: events, from a member that still has a leader.
+//! * `server`: a member's address, and whether secrets may travel to it.
+//! * `login`, `authority`: the token that the client shows, and whose certificates it trusts.
+
+mod authority;
+mod client;
+mod error;
+mod link;
+mod login;
+mod members;
+mod reply;
+mod server;
+mod stream;
+
+pub use client::Client;
+pub use error::{CallError, SetupError};
+pub use login::{CA_VARIABLE, Login, TOKEN_FILE_VARIABLE, TOKEN_VARIABLE, TokenSource};
+pub use reply::{Reply, read};
+pub use server::{DEFAULT_ADDRESS, Server, TOKEN_IN_CLEAR_VARIABLE, check_secret, is_loopback};
+pub use stream::EventStream;

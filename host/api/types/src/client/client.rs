@@ -1,0 +1,131 @@
+//! The calls of the API as requests, and their answers.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures_util::future::BoxFuture;
+use reqwest::header::HeaderMap;
+use reqwest::{Method, Response, Url};
+
+use crate::client::error::{CallError, SetupError};
+use crate::client::link::{Link, Outgoing};
+use crate::client::login::Login;
+use crate::client::members::Members;
+use crate::client::reply::Reply;
+use crate::client::stream::EventStream;
+use crate::resource::segment;
+use crate::{Call, Precondition, SUBJECT_HEADER, Via};
+
+/// The header with a file's signature, in base64.
+const SIGNATURE: &str = "portolan-signature";
+/// More addresses than a group has members.
+const MAX_SERVERS: usize = 32;
+/// A longer subject is left out, so that it cannot make the headers too large. Bytes.
+const MAX_SUBJECT: usize = 256;
+
+/// The API of a group.
+#[derive(Debug, Clone)]
+pub struct Client {
+    members: Arc<Members>,
+}
+
+impl Client {
+    /// A client of the members at these URLs, which it tries in turn.
+    pub fn new(servers: &[Url], login: &Login) -> Result<Self, SetupError> {
+        if !(1..=MAX_SERVERS).contains(&servers.len()) {
+            let reason = format!("name 1 to {MAX_SERVERS} addresses, not {}", servers.len());
+            return Err(SetupError::Usage(reason));
+        }
+        let links = servers.iter().map(|server| Link::new(server, login));
+        let members = Arc::new(Members::new(links.collect::<Result<_, _>>()?));
+        Ok(Self { members })
+    }
+
+    /// Sends a request, and waits for its whole answer.
+    pub async fn call<A>(&self, call: Call<A>) -> Result<Reply<A>, CallError> {
+        self.reply(outgoing(call.untyped())).await.map(Reply::cast)
+    }
+
+    /// Sends a file as the body of a request, and with it the text of its signature file.
+    pub async fn upload<A>(
+        &self,
+        call: Call<A>,
+        file: Vec<u8>,
+        signature: Option<&str>,
+    ) -> Result<Reply<A>, CallError> {
+        let mut request = outgoing(call.untyped());
+        request.body = Some(file.into());
+        let signature = signature.map(|text| (SIGNATURE, STANDARD.encode(text)));
+        request.headers.extend(signature);
+        self.reply(request).await.map(Reply::cast)
+    }
+
+    /// Reads something that is not JSON.
+    pub async fn bytes(&self, path: &str) -> Result<(HeaderMap, Vec<u8>), CallError> {
+        self.exchange(get(path, false)).await
+    }
+
+    /// Opens a download, which may take any time.
+    pub async fn download(&self, path: &str) -> Result<Response, CallError> {
+        Ok(self.members.send(&get(path, true)).await?.1)
+    }
+
+    /// Opens a stream of server-sent events that starts after the event `last`.
+    pub async fn listen(&self, path: &str, last: Option<&str>) -> Result<EventStream, CallError> {
+        let mut request = get(path, true);
+        let headers = &mut request.headers;
+        headers.push(("accept", "text/event-stream".to_owned()));
+        headers.extend(last.map(|last| ("last-event-id", last.to_owned())));
+        let (member, response, _) = self.members.send(&request).await?;
+        Ok(EventStream {
+            members: Arc::clone(&self.members),
+            member,
+            response,
+        })
+    }
+
+    /// The failure of a download that broke.
+    pub fn unreachable(&self, error: &reqwest::Error) -> CallError {
+        self.members.link(self.members.current()).unreachable(error)
+    }
+
+    /// Boxed, because each of the hundreds of callers would otherwise hold the whole future of a request in its own.
+    fn reply(&self, request: Outgoing) -> BoxFuture<'_, Result<Reply<()>, CallError>> {
+        Box::pin(async move {
+            let (headers, body) = self.exchange(request).await?;
+            Reply::parse(&headers, &body)
+        })
+    }
+
+    async fn exchange(&self, request: Outgoing) -> Result<(HeaderMap, Vec<u8>), CallError> {
+        let (_, response, body) = self.members.send(&request).await?;
+        Ok((response.headers().clone(), body))
+    }
+}
+
+fn get(path: &str, is_stream: bool) -> Outgoing {
+    Outgoing {
+        is_stream,
+        ..outgoing(Call::<()>::new(Method::GET, path))
+    }
+}
+
+fn outgoing(call: Call<()>) -> Outgoing {
+    let json = call.body.as_ref();
+    let json = json.map(|_| ("content-type", "application/json".to_owned()));
+    let precondition = call.precondition.map(|it| match it {
+        Precondition::Absent => ("if-none-match", "*".to_owned()),
+        Precondition::Unchanged(tag) => ("if-match", tag),
+    });
+    let subject = call.subject.filter(|name| name.len() <= MAX_SUBJECT);
+    let subject = subject.map(|name| (SUBJECT_HEADER, segment(&name)));
+    let via = call.via.map(|it| (Via::HEADER, it.as_str().to_owned()));
+    Outgoing {
+        method: call.method,
+        path: call.path,
+        headers: Vec::from_iter([json, precondition, subject, via].into_iter().flatten()),
+        body: call.body.map(|body| body.to_string().into()),
+        is_stream: false,
+    }
+}

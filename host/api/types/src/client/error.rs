@@ -1,0 +1,102 @@
+//! Why a client cannot be made, or a call fails.
+
+use reqwest::StatusCode;
+
+use crate::ErrorReply;
+
+/// Why a client cannot be made.
+#[derive(Debug, thiserror::Error)]
+pub enum SetupError {
+    /// An address, a token or an authority that the user has given cannot be used.
+    #[error("{0}")]
+    Usage(String),
+    /// TLS or the HTTP client cannot be set up on this machine.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// Why a call failed. Its texts come from the server, so they must be escaped for a terminal.
+#[derive(Debug, thiserror::Error)]
+pub enum CallError {
+    /// The server answered with an error.
+    #[error("{message}")]
+    Refused {
+        /// The HTTP status.
+        status: u16,
+        /// The word for programs, if the answer is one of the API.
+        code: Option<String>,
+        /// The server's message, on one line.
+        message: String,
+    },
+    /// No answer came. The request may have taken effect.
+    #[error("cannot reach {server}: {reason}")]
+    Unreachable {
+        /// The server as it was given.
+        server: String,
+        /// Why no answer came.
+        reason: String,
+    },
+    /// The answer is not what the call expects.
+    #[error("cannot read the server's answer ({0}): is the server a Portolan of this version?")]
+    Unreadable(#[from] serde_json::Error),
+}
+
+impl CallError {
+    /// The HTTP status, if the server has refused the call.
+    pub fn status(&self) -> Option<u16> {
+        match self {
+            Self::Refused { status, .. } => Some(*status),
+            Self::Unreachable { .. } | Self::Unreadable(_) => None,
+        }
+    }
+
+    /// The server's word for the refusal, such as `not_found`.
+    pub fn code(&self) -> Option<&str> {
+        match self {
+            Self::Refused { code, .. } => code.as_deref(),
+            Self::Unreachable { .. } | Self::Unreadable(_) => None,
+        }
+    }
+
+    /// Whether the same request may succeed in a moment: an election, a member that restarts.
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Unreachable { .. }) || matches!(self.status(), Some(503 | 504))
+    }
+
+    /// Whether the answer has a state, a kind or another word that only a later release knows.
+    pub fn is_of_later_release(&self) -> bool {
+        matches!(self, Self::Unreadable(error) if error.to_string().contains("unknown variant `"))
+    }
+
+    pub(crate) fn refused(status: StatusCode, body: &str) -> Self {
+        let (code, message) = match serde_json::from_str(body) {
+            Ok(ErrorReply { error }) => match error.at {
+                Some(at) => (error.code, format!("{} (at {at})", error.message)),
+                None => (error.code, error.message),
+            },
+            Err(_) => (None, format!("the server answered {status}")),
+        };
+        Self::Refused {
+            status: status.as_u16(),
+            code,
+            // As JSON spells them, so that a message cannot pass for several lines of the client's own.
+            message: message.replace('\n', "\\n").replace('\t', "\\t"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_is_its_sentence_and_place() {
+        let message = |body| CallError::refused(StatusCode::CONFLICT, body).to_string();
+        let body = r#"{"error":{"code":"invalid","message":"no","at":"nodes[0]"}}"#;
+        assert_eq!(message(body), "no (at nodes[0])");
+        assert_eq!(message(r#"{"error":{"message":"no\nyes"}}"#), r"no\nyes");
+        for other in ["<html>", "{}"] {
+            assert_eq!(message(other), "the server answered 409 Conflict");
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! The HTTP side: one request to one member, every failure as a [`CallError`].
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use reqwest::header::{AUTHORIZATION, HeaderValue};
+use reqwest::redirect::Policy;
+use reqwest::{Method, RequestBuilder, Response, Url};
+use tokio::time::sleep;
+
+use crate::client::authority::{distrust, is_untrusted};
+use crate::client::error::{CallError, SetupError};
+use crate::client::login::{Login, Token};
+use crate::client::server::is_readable_on_the_way;
+
+/// The longest wait for a server that does not answer at all. A server that is busy with a long request still
+/// answers [`LIVENESS_PATH`].
+const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(5);
+/// How often a server that has not answered yet is asked whether it is alive.
+const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
+/// The time limit of a question to [`LIVENESS_PATH`] or [`READINESS_PATH`].
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The path that every server answers at once.
+const LIVENESS_PATH: &str = "/healthz";
+/// The path that answers with success if the member has a leader.
+const READINESS_PATH: &str = "/readyz";
+/// The time limit of a whole request: longer than the server's own of 90 s, so that its answer arrives.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(100);
+
+/// The longest answer that is no stream, and the longest error.
+const MAX_ANSWER_MIB: usize = 512;
+const MAX_ERROR_MIB: usize = 1;
+
+const UNKNOWN_OUTCOME: &str = "whether the request took effect is not known";
+
+/// A request that any member can be sent.
+pub(crate) struct Outgoing {
+    pub(crate) method: Method,
+    pub(crate) path: String,
+    pub(crate) headers: Vec<(&'static str, String)>,
+    pub(crate) body: Option<Bytes>,
+    /// Whether the body of the answer may take any time, and is left to the caller.
+    pub(crate) is_stream: bool,
+}
+
+/// A request that has failed at one member.
+pub(crate) struct Failure {
+    pub(crate) error: CallError,
+    /// False if no connection came about.
+    pub(crate) was_sent: bool,
+}
+
+/// The way to one member.
+#[derive(Debug, Clone)]
+pub(crate) struct Link {
+    /// Its URL, without a slash at the end.
+    pub(crate) base: String,
+    http: reqwest::Client,
+    token: Option<HeaderValue>,
+    /// Whether only one authority is trusted.
+    has_authority: bool,
+}
+
+impl Link {
+    pub(crate) fn new(server: &Url, login: &Login) -> Result<Self, SetupError> {
+        // An error means that a default is installed already, which is fine.
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let mut builder = reqwest::Client::builder()
+            .redirect(redirects())
+            .connect_timeout(UNRESPONSIVE_AFTER)
+            .user_agent(concat!("portolan/", env!("CARGO_PKG_VERSION")))
+            // A control plane is in the operator's own network, which a web proxy does not reach.
+            .no_proxy();
+        if server.scheme() == "http" {
+            // So that it works on a system without certificates.
+            builder = builder.tls_certs_only([]);
+        } else if let Some(authority) = &login.authority {
+            builder = builder.tls_backend_preconfigured(authority.tls()?);
+        }
+        let http = builder.build().map_err(|error| {
+            let reason = root_cause(&error);
+            SetupError::Failed(format!("cannot set up the HTTP client: {reason}"))
+        })?;
+        Ok(Self {
+            base: server.as_str().trim_end_matches('/').to_owned(),
+            http,
+            token: login.token.as_ref().map(Token::header).transpose()?,
+            has_authority: login.authority.is_some(),
+        })
+    }
+
+    /// Sends a request, and waits for its answer while the member is alive. Returns the body too, unless it is a stream.
+    pub(crate) async fn send(&self, request: &Outgoing) -> Result<(Response, Vec<u8>), Failure> {
+        tokio::select! {
+            answer = self.exchange(request) => answer,
+            () = self.until_unresponsive() => {
+                let seconds = UNRESPONSIVE_AFTER.as_secs();
+                let error = self.unreachable_because(format!("no answer within {seconds} s; {UNKNOWN_OUTCOME}"));
+                Err(Failure { error, was_sent: true })
+            }
+        }
+    }
+
+    /// Whether the member has a leader; an error if it does not answer.
+    pub(crate) async fn is_ready(&self) -> Result<bool, CallError> {
+        match self.probe(READINESS_PATH).send().await {
+            Ok(response) => Ok(response.status().is_success()),
+            Err(error) if error.is_timeout() => {
+                let seconds = PROBE_TIMEOUT.as_secs();
+                Err(self.unreachable_because(format!("no answer within {seconds} s")))
+            }
+            Err(error) => Err(self.unreachable(&error)),
+        }
+    }
+
+    /// The failure of an exchange that broke.
+    pub(crate) fn unreachable(&self, error: &reqwest::Error) -> CallError {
+        let reason = if error.is_timeout() && !error.is_connect() {
+            format!("no answer in time; {UNKNOWN_OUTCOME}")
+        } else if is_untrusted(error) && !self.has_authority {
+            let plain = "for a member that runs with `insecure`, write http:// before its address";
+            format!("{}; {plain}", distrust(false))
+        } else if is_untrusted(error) {
+            distrust(true)
+        } else {
+            root_cause(error).to_string()
+        };
+        self.unreachable_because(reason)
+    }
+
+    pub(crate) fn unreachable_because(&self, reason: String) -> CallError {
+        let server = self.base.clone();
+        CallError::Unreachable { server, reason }
+    }
+
+    async fn exchange(&self, request: &Outgoing) -> Result<(Response, Vec<u8>), Failure> {
+        let broke = |error: reqwest::Error| {
+            let was_sent = !error.is_connect();
+            let error = if was_sent && !error.is_timeout() && request.method != Method::GET {
+                self.unreachable_because(format!("{}; {UNKNOWN_OUTCOME}", root_cause(&error)))
+            } else {
+                self.unreachable(&error)
+            };
+            Failure { error, was_sent }
+        };
+        let mut response = self.prepare(request).send().await.map_err(broke)?;
+        let status = response.status();
+        if !status.is_success() {
+            let body = body_of(&mut response, MAX_ERROR_MIB).await;
+            let body = body.ok().flatten().unwrap_or_default();
+            return Err(Failure {
+                error: CallError::refused(status, &String::from_utf8_lossy(&body)),
+                was_sent: true,
+            });
+        }
+        if request.is_stream {
+            return Ok((response, Vec::new()));
+        }
+        let body = body_of(&mut response, MAX_ANSWER_MIB)
+            .await
+            .map_err(broke)?;
+        let body = body.ok_or_else(|| Failure {
+            error: self
+                .unreachable_because(format!("its answer is longer than {MAX_ANSWER_MIB} MiB")),
+            was_sent: true,
+        })?;
+        Ok((response, body))
+    }
+
+    fn prepare(&self, request: &Outgoing) -> RequestBuilder {
+        let url = format!("{}{}", self.base, request.path);
+        let mut builder = self.http.request(request.method.clone(), url);
+        if let Some(token) = &self.token {
+            builder = builder.header(AUTHORIZATION, token.clone());
+        }
+        for (name, value) in &request.headers {
+            builder = builder.header(*name, value.as_str());
+        }
+        if let Some(body) = &request.body {
+            builder = builder.body(body.clone());
+        }
+        match request.is_stream {
+            true => builder,
+            false => builder.timeout(REQUEST_TIMEOUT),
+        }
+    }
+
+    /// Without the token: a wrong one would count as one more guess, and slow the answer down.
+    fn probe(&self, path: &str) -> RequestBuilder {
+        let url = format!("{}{path}", self.base);
+        self.http.get(url).timeout(PROBE_TIMEOUT)
+    }
+
+    /// Returns when the server does not even answer [`LIVENESS_PATH`].
+    async fn until_unresponsive(&self) {
+        loop {
+            sleep(LIVENESS_INTERVAL).await;
+            if self.probe(LIVENESS_PATH).send().await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+/// None if it is longer than the limit.
+async fn body_of(response: &mut Response, limit_mib: usize) -> reqwest::Result<Option<Vec<u8>>> {
+    // A buffer that grows would take twice the limit.
+    let (mut pieces, mut length) = (Vec::new(), 0);
+    while let Some(piece) = response.chunk().await? {
+        length += piece.len();
+        if length > limit_mib << 20 {
+            return Ok(None);
+        }
+        pieces.push(piece.to_vec());
+    }
+    Ok(Some(pieces.concat()))
+}
+
+/// Follows a proxy's redirects, but none that takes a request, and the secrets in it, to another place in clear.
+fn redirects() -> Policy {
+    Policy::custom(|attempt| {
+        let asked = attempt.previous().first().map(Url::origin);
+        if is_readable_on_the_way(attempt.url()) && Some(attempt.url().origin()) != asked {
+            return attempt.error("it redirects to an address without encryption");
+        }
+        Policy::default().redirect(attempt)
+    })
+}
+
+/// The innermost cause, which has the useful message.
+fn root_cause(error: &dyn std::error::Error) -> &dyn std::error::Error {
+    let mut cause = error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    cause
+}

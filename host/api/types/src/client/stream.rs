@@ -1,0 +1,33 @@
+//! A stream of server-sent events from one member.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use reqwest::Response;
+
+use crate::client::error::CallError;
+use crate::client::members::Members;
+
+/// The body of a stream, piece by piece.
+#[derive(Debug)]
+pub struct EventStream {
+    pub(crate) members: Arc<Members>,
+    /// The member that sends it.
+    pub(crate) member: usize,
+    pub(crate) response: Response,
+}
+
+impl EventStream {
+    /// The next bytes; none when the member has ended the stream. A member that hangs or has lost its leader sends no
+    /// events, so the stream breaks as soon as another one is ready in its place.
+    pub async fn next_piece(&mut self) -> Result<Option<Bytes>, CallError> {
+        let link = self.members.link(self.member);
+        tokio::select! {
+            biased;
+            piece = self.response.chunk() => piece.map_err(|error| link.unreachable(&error)),
+            () = self.members.until_replaced(self.member) => {
+                Err(link.unreachable_because("it is not ready any more".to_owned()))
+            }
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Text as people save it: with a byte order mark, in UTF-16, with CRLF or CR, with comments in a legacy encoding.
+//!
+//! Every file that a person gives to Portolan is read here, so that its parser sees UTF-8 with line feeds. Errors
+//! name the line and the cause, and never quote the content. The caller adds the name of the file.
+//!
+//! * `kind`: the kinds of text, with their size limits.
+//! * `read`: from a file or a stream to text.
+//! * `encoding`: UTF-16, and bytes that are not Unicode.
+//! * `json`: how much memory a JSON text would take. `growth`: how far a packed file may unpack.
+//! * `secret`: passwords and tokens, in which every character counts.
+
+mod encoding;
+mod growth;
+mod json;
+mod kind;
+mod read;
+mod secret;
+
+pub use growth::max_unpacked;
+pub use json::{MAX_TREE_BYTES, tree_bytes};
+pub use kind::Kind;
+pub use read::{decode, read, read_at_most, read_bytes, read_component};
+pub use secret::SecretText;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,48 @@
+//! The kinds of text, and what is particular to each.
+
+/// What a text is. It sets the size limit, and says where bytes may stand that are not Unicode.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// TOML, up to 1 MiB. Comments may be in any encoding.
+    Configuration,
+    /// A zone file, up to 64 MiB. Comments may be in any encoding.
+    Zone,
+    /// A table from a spreadsheet, up to 64 MiB. It is read as GBK if it is not Unicode.
+    Table,
+    /// Networks and their lines, up to 64 MiB. Comments may be in any encoding, and the rest in GBK.
+    Lines,
+    /// A JSON document, up to 64 MiB.
+    Json,
+    /// One JSON document per line, up to 4 GiB.
+    JsonLines,
+    /// Keys and certificates, up to 4 MiB. They are ASCII; the remarks around them may be in any encoding.
+    Key,
+    /// A password or a token, up to 1 MiB. [`SecretText`](crate::text::SecretText) reads it.
+    Secret,
+}
+
+impl Kind {
+    /// The largest size, in bytes as they are stored.
+    pub const fn limit(self) -> u64 {
+        let mebibytes = match self {
+            Self::Configuration | Self::Secret => 1,
+            Self::Key => 4,
+            Self::Zone | Self::Table | Self::Lines | Self::Json => 64,
+            Self::JsonLines => 4096,
+        };
+        mebibytes << 20
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Configuration => "a configuration file",
+            Self::Zone => "a zone file",
+            Self::Table => "a table",
+            Self::Lines => "a lines file",
+            Self::Json => "a JSON document",
+            Self::JsonLines => "a file of JSON lines",
+            Self::Key => "a file of keys or certificates",
+            Self::Secret => "a secret",
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Whether a diff may be applied without another look.
+
+use std::collections::HashMap;
+use std::path::Path;
+
+use portolan_api_types::desired::{StateChange, StateDiff};
+
+use crate::apply::text;
+use crate::session::{ClientError, input};
+
+/// Up to this many entries of a section, or record sets of a zone, are pruned without a question.
+const FEW: usize = 2;
+
+/// A diff that somebody has looked at.
+pub(crate) enum Review {
+    Fingerprint(String),
+    Saved(Box<StateDiff>),
+}
+
+impl Review {
+    pub(crate) fn read(argument: &str) -> Result<Self, ClientError> {
+        if argument.len() == 20 && argument.bytes().all(|it| it.is_ascii_hexdigit()) {
+            return Ok(Self::Fingerprint(argument.to_ascii_lowercase()));
+        }
+        let saved = serde_json::from_value(input::json(Path::new(argument))?);
+        saved.map(Self::Saved).map_err(|_| {
+            ClientError::Usage(format!(
+                "{argument} is not what `portolan diff --json` prints"
+            ))
+        })
+    }
+
+    /// Refuses any other diff. A saved one also covers what an interrupted apply of it has left.
+    pub(crate) fn check(&self, diff: &StateDiff) -> Result<(), ClientError> {
+        let is_covered = match self {
+            Self::Fingerprint(fingerprint) => *fingerprint == diff.fingerprint,
+            Self::Saved(saved) => saved.fingerprint == diff.fingerprint || is_rest_of(diff, saved),
+        };
+        if is_covered {
+            return Ok(());
+        }
+        let message = format!(
+            "nothing was changed: the group, the files or --prune have changed since the expected diff; the \
+             fingerprint is now {}",
+            diff.fingerprint
+        );
+        Err(ClientError::refused(412, message))
+    }
+}
+
+/// Whether some changes of `whole` were made, and nothing else has happened.
+fn is_rest_of(diff: &StateDiff, whole: &StateDiff) -> bool {
+    let (rest, all) = (of_fields(diff), of_fields(whole));
+    let mut changes = rest.iter();
+    diff.outcome == whole.outcome
+        && rest.len() < all.len()
+        && changes.all(|(key, change)| all.get(key).is_some_and(|it| it.before == change.before))
+}
+
+/// The changes by kind and name, without those of secrets alone, which a review may not have compared.
+fn of_fields(diff: &StateDiff) -> HashMap<(&str, &str), &StateChange> {
+    let changes = diff.changes.iter().filter(|it| it.before != it.after);
+    changes.map(|it| ((&*it.kind, &*it.name), it)).collect()
+}
+
+/// A warning if most of a zone or a section is pruned. That is what a file looks like that was cut short or left out.
+pub(crate) fn large_deletions(diff: &StateDiff) -> Option<String> {
+    let unlisted = diff.unlisted.iter();
+    let large = unlisted.filter(|it| it.count > FEW && it.count * 2 > it.total);
+    let large = Vec::from_iter(large.map(text::share));
+    (!large.is_empty()).then(|| format!("this deletes {}", large.join(", and ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Changes of sites from some weights to 9.
+    fn diff(weights: &[(&str, u32)], outcome: &str) -> StateDiff {
+        let change = |(name, weight): &(&str, u32)| {
+            let change = json!({"kind": "site", "name": name, "before": {"weight": weight}, "after": {"weight": 9}});
+            serde_json::from_value(change).unwrap()
+        };
+        StateDiff {
+            changes: weights.iter().map(change).collect(),
+            fingerprint: format!("{weights:?} {outcome}"),
+            outcome: outcome.to_owned(),
+            ..StateDiff::default()
+        }
+    }
+
+    #[test]
+    fn a_saved_diff_covers_its_rest_and_nothing_else() {
+        let saved = Review::Saved(Box::new(diff(&[("a", 1), ("b", 1)], "x")));
+        let covers =
+            |weights: &[(&str, u32)], outcome: &str| saved.check(&diff(weights, outcome)).is_ok();
+        assert!(covers(&[("a", 1), ("b", 1)], "x") && covers(&[("b", 1)], "x"));
+        assert!(
+            !covers(&[("b", 2)], "x") && !covers(&[("c", 1)], "x") && !covers(&[("b", 1)], "y")
+        );
+    }
+}

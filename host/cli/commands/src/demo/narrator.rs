@@ -1,0 +1,121 @@
+//! Merges what the group has recorded and what the clients have seen into one timeline.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use portolan_api_types::{clusters, dns, group, sites};
+use portolan_site_model::{Phase, Plan, Step, StepKind, StepState};
+use portolan_types::MemberId;
+use tokio::time::timeout;
+
+use crate::demo::clients::Clients;
+use crate::demo::group::Group;
+use crate::demo::layout::{CLUSTER, LOCATIONS};
+use crate::demo::screen::{Entry, Tone};
+
+/// Without a leader the group does not answer, and what the clients see must not wait for that.
+const GROUP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Knows what has been shown.
+#[derive(Default)]
+pub(crate) struct Narrator {
+    has_database: bool,
+    leader: Option<MemberId>,
+    /// The number of the next event of each journal, by source and plan.
+    next: BTreeMap<(&'static str, Option<u64>), u64>,
+    unshown: Vec<Entry>,
+}
+
+impl Narrator {
+    pub(crate) fn new(has_database: bool) -> Self {
+        Self {
+            has_database,
+            ..Self::default()
+        }
+    }
+
+    /// What has happened since the last call, oldest first. A call that is dropped loses nothing.
+    pub(crate) async fn news(&mut self, group: &Group, clients: &Clients) -> Vec<Entry> {
+        // The next call reads what this one has missed.
+        let _ = timeout(GROUP_TIMEOUT, self.read(group)).await;
+        self.unshown.extend(clients.take_entries());
+        self.unshown.sort_by_key(|it| it.at_ms);
+        std::mem::take(&mut self.unshown)
+    }
+
+    async fn read(&mut self, group: &Group) -> anyhow::Result<()> {
+        let leader = group.call(group::members()).await?.leader;
+        if leader != self.leader
+            && let Some(location) = LOCATIONS.iter().find(|it| Some(it.member) == leader)
+        {
+            self.leader = leader;
+            let text = format!("member {} ({location}) leads", location.member);
+            self.unshown.push(Entry::now("group", Tone::Plain, text));
+        }
+        for event in group.call(dns::events()).await?.events {
+            self.add(("dns", None), event.number, event.at_ms, event.text);
+        }
+        if self.has_database {
+            for event in group
+                .call(clusters::events(&CLUSTER.parse()?))
+                .await?
+                .data
+                .events
+            {
+                self.add(("database", None), event.number, event.at_ms, event.text);
+            }
+        }
+        for plan in group.call(sites::plans()).await?.plans {
+            for (number, (at_ms, text)) in (0..).zip(milestones(&plan)) {
+                self.add(("plan", Some(plan.id)), number, at_ms, text);
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, journal: (&'static str, Option<u64>), number: u64, at_ms: u64, text: String) {
+        let next = self.next.entry(journal).or_default();
+        if number >= *next {
+            *next = number + 1;
+            self.unshown.push(Entry {
+                at_ms,
+                source: journal.0,
+                tone: Tone::Plain,
+                text,
+            });
+        }
+    }
+}
+
+/// The timeline of a plan, with what its steps have achieved in place of the beginning and the end of each.
+fn milestones(plan: &Plan) -> Vec<(u64, String)> {
+    let is_routine = |text: &str| {
+        text.starts_with("started by ") || text.ends_with(" begins") || text.ends_with(" is done")
+    };
+    let done = plan.steps.iter().filter(|it| it.state == StepState::Done);
+    let mut all = Vec::from_iter(done.filter_map(|it| Some((it.ended_ms?, achievement(it)?))));
+    let others = plan
+        .report
+        .timeline
+        .iter()
+        .filter(|it| !is_routine(&it.text));
+    all.extend(others.map(|it| (it.at_ms, it.text.clone())));
+    all.sort_by_key(|(at_ms, _)| *at_ms);
+    all
+}
+
+/// None for a step that the events of DNS, the database or the group show.
+fn achievement(step: &Step) -> Option<String> {
+    Some(match (step.kind, step.phase) {
+        (StepKind::VerifyAnswers, Some(Phase::Traffic)) => {
+            "the name servers give the new answers".to_owned()
+        }
+        (StepKind::WaitTtl, Some(Phase::Traffic)) => {
+            "the TTL of the old answers is over".to_owned()
+        }
+        (StepKind::Check | StepKind::Verify | StepKind::Call | StepKind::Approval, _) => {
+            format!("the step `{}` has passed", step.name())
+        }
+        _ => return None,
+    })
+}

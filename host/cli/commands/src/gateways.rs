@@ -1,0 +1,27 @@
+//! Gateways from the protocols of other tools to the desired records of zones. They are clients of the daemon's
+//! API, so they work with every provider and never see its credentials.
+//!
+//! * `webhook`: the webhook provider of external-dns.
+//! * `acme`: DNS-01 challenges, for lego and certbot.
+//! * `daemon`: the port, [`Daemon`], on the API's client. `records`: the document that it reads and writes.
+//! * `editor`: changes that document by compare-and-set; `backoff`: the pauses between attempts.
+//! * `server`: the listener and its limits; `guard`: which requests are admitted.
+
+mod acme;
+mod backoff;
+mod daemon;
+mod editor;
+mod error;
+mod guard;
+mod log;
+mod records;
+mod server;
+#[cfg(test)]
+mod twin;
+mod webhook;
+
+pub use acme::AcmeCommand;
+pub use daemon::Daemon;
+pub use error::GatewayError;
+pub use records::Records;
+pub use webhook::WebhookProvider;

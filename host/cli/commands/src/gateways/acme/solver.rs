@@ -1,0 +1,190 @@
+//! Adds and removes the values of challenges. Challenges at one name share a TXT set, and each touches only its
+//! own value.
+
+use std::time::Duration;
+
+use clap::Args;
+use humantime::parse_duration;
+use portolan_api_types::dns::{ActionView, PlanView, is_settled};
+use portolan_api_types::record_sets::SetPatch;
+use portolan_dns::{LineCode, RecordKey, Ttl, ZoneName};
+use tokio::time::{sleep, timeout};
+
+use super::challenge::Challenge;
+use crate::gateways::backoff::Backoff;
+use crate::gateways::daemon::Daemon;
+use crate::gateways::editor::{Editor, within};
+use crate::gateways::error::GatewayError;
+use crate::gateways::log::log;
+use crate::gateways::records::{parse_ttl, zone_of};
+
+#[derive(Debug, Args)]
+pub(super) struct SolverOptions {
+    /// A line that gets the value; can be repeated
+    #[arg(long = "line", value_name = "LINE", value_parser = LineCode::parse, default_value = "default")]
+    lines: Vec<LineCode>,
+    /// The TTL of a new TXT set
+    #[arg(long, value_name = "SECONDS", value_parser = parse_ttl, default_value = "60")]
+    ttl: Ttl,
+    /// How long to wait for the provider to have the value
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "2m")]
+    timeout: Duration,
+    /// How long to wait after that, for the value to reach all of the zone's name servers
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "0s")]
+    delay: Duration,
+}
+
+pub(super) struct Solver<D> {
+    editor: Editor<D>,
+    zones: Vec<ZoneName>,
+    options: SolverOptions,
+}
+
+/// How far a value has come.
+enum Progress {
+    Pending,
+    Arrived,
+    Refused(String),
+    /// It is no longer desired.
+    Removed,
+}
+
+impl<D: Daemon> Solver<D> {
+    pub(super) fn new(daemon: D, zones: Vec<ZoneName>, options: SolverOptions) -> Self {
+        Self {
+            editor: Editor::new(daemon),
+            zones,
+            options,
+        }
+    }
+
+    /// Returns when the provider has the value. A value that does not get there is removed again.
+    pub(super) async fn present(&self, challenge: &Challenge) -> Result<(), GatewayError> {
+        let zone = zone_of(&challenge.name, &self.zones)?;
+        let keys = self.keys(challenge);
+        let patch = SetPatch {
+            add: vec![challenge.content.clone().into()],
+            initial_ttl: Some(self.options.ttl),
+            ..SetPatch::default()
+        };
+        let add = self.editor.patch(zone, &keys, &patch, |records| {
+            for key in &keys {
+                records.add(key, &challenge.content, self.options.ttl);
+            }
+        });
+        let arrived = match within(self.options.timeout, add).await {
+            Ok(()) => self.wait_for_provider(zone, challenge).await,
+            // The lines before the one that has failed have the value.
+            Err(error) if keys.len() > 1 => Err(error),
+            Err(error) => return Err(error),
+        };
+        if let Err(error) = arrived {
+            if let Err(error) = self.cleanup(challenge).await {
+                log(&format!(
+                    "the value stays desired at {}: {error}",
+                    challenge.name
+                ));
+            }
+            return Err(error);
+        }
+        sleep(self.options.delay).await;
+        Ok(())
+    }
+
+    /// Returns when the value is no longer desired. The leader then removes it from the provider.
+    pub(super) async fn cleanup(&self, challenge: &Challenge) -> Result<(), GatewayError> {
+        let zone = zone_of(&challenge.name, &self.zones)?;
+        let keys = self.keys(challenge);
+        let patch = SetPatch {
+            remove: vec![challenge.content.clone()],
+            ..SetPatch::default()
+        };
+        let remove = self.editor.patch(zone, &keys, &patch, |records| {
+            for key in &keys {
+                records.retain(key, |content| content != challenge.content);
+            }
+        });
+        within(self.options.timeout, remove).await
+    }
+
+    fn keys(&self, challenge: &Challenge) -> Vec<RecordKey> {
+        let lines = self.options.lines.iter();
+        lines.map(|line| challenge.key(line)).collect()
+    }
+
+    async fn wait_for_provider(
+        &self,
+        zone: &ZoneName,
+        challenge: &Challenge,
+    ) -> Result<(), GatewayError> {
+        let name = &challenge.name;
+        let mut last_error = None;
+        let poll = async {
+            let mut backoff = Backoff::new();
+            let mut was_refused = false;
+            loop {
+                backoff.pause().await;
+                match self.progress(zone, challenge).await {
+                    Ok(Progress::Arrived) => return Ok(()),
+                    Ok(Progress::Pending) => (was_refused, last_error) = (false, None),
+                    // A plan that is made while the leader creates the set can take it for an unmanaged one.
+                    Ok(Progress::Refused(_)) if !was_refused => was_refused = true,
+                    Ok(Progress::Refused(reason)) => return Err(GatewayError::NotWritten(reason)),
+                    Ok(Progress::Removed) => {
+                        let reason = format!("another writer has removed the value at {name}");
+                        return Err(GatewayError::NotWritten(reason));
+                    }
+                    Err(error) if error.is_transient() => last_error = Some(error.to_string()),
+                    Err(error) => return Err(error),
+                }
+            }
+        };
+        let after = self.options.timeout;
+        timeout(after, poll).await.unwrap_or_else(|_| {
+            let cause = last_error.as_deref().unwrap_or("see the daemon's log");
+            let reason = format!("the provider does not have the value at {name}: {cause}");
+            Err(GatewayError::TimedOut { after, reason })
+        })
+    }
+
+    async fn progress(
+        &self,
+        zone: &ZoneName,
+        challenge: &Challenge,
+    ) -> Result<Progress, GatewayError> {
+        let plans = self.editor.daemon.plan(zone).await?.zones;
+        let mut progress = Progress::Arrived;
+        for key in self.keys(challenge) {
+            // Read after the plan: a set that is as desired has the value only if the value was still desired.
+            if !self
+                .editor
+                .daemon
+                .has_value(zone, &key, &challenge.content)
+                .await?
+            {
+                return Ok(Progress::Removed);
+            }
+            let mut refused = plans.iter().flat_map(|plan| &plan.refused);
+            if let Some(refusal) = refused.find(|it| it.key == key) {
+                return Ok(Progress::Refused(format!("{key}: {}", refusal.reason)));
+            }
+            // The authority may ask the servers of any of the zone's providers.
+            let has_it = |plan: &PlanView| {
+                let action = plan.actions.iter().find(|it| it.key == key);
+                action.is_some_and(|action| is_at_provider(action, &challenge.content))
+            };
+            if plans.is_empty() || !plans.iter().all(has_it) {
+                progress = Progress::Pending;
+            }
+        }
+        Ok(progress)
+    }
+}
+
+/// Whether the provider has `content`, which must be a desired value of the action's record set.
+fn is_at_provider(action: &ActionView, content: &str) -> bool {
+    match &action.before {
+        Some(existing) => existing.contents().contains(content),
+        None => is_settled(action),
+    }
+}

@@ -1,0 +1,140 @@
+//! Endpoints, which are the record sets of external-dns.
+//!
+//! external-dns tells endpoints apart by name, type and set identifier, so the set identifier holds the line.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portolan_dns::{DomainName, LineCode, RecordKey, RecordType, SetId, canonical};
+use portolan_rdata::{quote, strings};
+use serde::{Deserialize, Deserializer, Serialize};
+
+use super::ownership;
+use crate::gateways::records::EditedSet;
+
+/// The property that the annotation `external-dns.kubernetes.io/webhook-line` becomes.
+const LINE_PROPERTY: &str = "webhook/line";
+/// The label of an ownership record, with the name that it claims.
+const OWNED_RECORD: &str = "ownedRecord";
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Endpoint {
+    dns_name: String,
+    #[serde(deserialize_with = "nullable")]
+    targets: Vec<String>,
+    record_type: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    set_identifier: String,
+    /// Seconds; 0 leaves the TTL to the provider.
+    #[serde(rename = "recordTTL")]
+    pub(super) record_ttl: i64,
+    #[serde(deserialize_with = "nullable")]
+    labels: BTreeMap<String, String>,
+    /// Never sent: properties are not stored, and external-dns updates an endpoint as long as they differ.
+    #[serde(deserialize_with = "nullable", skip_serializing)]
+    provider_specific: Vec<Property>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Property {
+    name: String,
+    value: String,
+}
+
+/// Go writes an empty list or map as `null`.
+pub(super) fn nullable<'de, D, T>(deserializer: D) -> Result<T, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de> + Default,
+{
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
+}
+
+impl Endpoint {
+    pub(super) fn new(key: &RecordKey, set: &EditedSet) -> Self {
+        let claimed = ownership::claimed(key);
+        let key = claimed.as_ref().unwrap_or(key);
+        Self {
+            dns_name: key.name.to_string(),
+            targets: set.contents().map(|it| target(&key.rtype, it)).collect(),
+            record_type: key.rtype.to_string(),
+            set_identifier: set_identifier(key.line.as_str()),
+            record_ttl: set.ttl.seconds().into(),
+            ..Self::default()
+        }
+    }
+
+    /// Spells the endpoint as it will read back, so that external-dns finds no difference in its next run. An invalid
+    /// one stays, and is refused when it is written: if it were dropped, external-dns would delete its records.
+    pub(super) fn adjust(&mut self) {
+        self.set_identifier = set_identifier(self.line());
+        let Ok(key) = self.key() else { return };
+        self.dns_name = key.name.to_string();
+        self.record_type = key.rtype.to_string();
+        if let Ok(contents) = self.contents(&key.rtype) {
+            self.targets = contents.iter().map(|it| target(&key.rtype, it)).collect();
+        }
+    }
+
+    pub(super) fn key(&self) -> Result<RecordKey, String> {
+        Ok(RecordKey {
+            name: DomainName::parse(&self.dns_name)?,
+            rtype: RecordType::parse(&self.record_type)?,
+            line: match self.line() {
+                "" => LineCode::default_line(),
+                line => LineCode::parse(line)?,
+            },
+            set_id: SetId::none(),
+        })
+    }
+
+    /// The targets in canonical form; at least one.
+    pub(super) fn contents(&self, rtype: &RecordType) -> Result<BTreeSet<String>, String> {
+        if self.targets.is_empty() {
+            return Err("the endpoint has no targets".to_owned());
+        }
+        self.targets
+            .iter()
+            .map(|it| Ok(canonical(rtype, it)?))
+            .collect()
+    }
+
+    /// Whether it is a TXT record in which external-dns claims another endpoint.
+    pub(super) fn is_ownership(&self) -> bool {
+        self.labels.contains_key(OWNED_RECORD)
+    }
+
+    /// The name that it is about: its own, or the one that it claims.
+    pub(super) fn subject(&self) -> String {
+        let name = self.labels.get(OWNED_RECORD).unwrap_or(&self.dns_name);
+        DomainName::parse(name).map_or_else(|_| name.clone(), String::from)
+    }
+
+    fn line(&self) -> &str {
+        let mut properties = self.provider_specific.iter();
+        let property = properties.find(|property| property.name == LINE_PROPERTY);
+        property.map_or(&self.set_identifier, |property| &property.value)
+    }
+}
+
+fn set_identifier(line: &str) -> String {
+    match line {
+        "default" => String::new(),
+        line => line.to_owned(),
+    }
+}
+
+/// A content as a target. A text that was split only because of its length is one string again, because
+/// external-dns removes only the outer quotation marks of an ownership record.
+fn target(rtype: &RecordType, content: &str) -> String {
+    if rtype.is("TXT")
+        && let Ok(strings) = strings(content)
+    {
+        let joined = quote(&strings.concat());
+        if canonical(rtype, &joined).is_ok_and(|split| split == content) {
+            return joined;
+        }
+    }
+    content.to_owned()
+}

@@ -1,0 +1,75 @@
+//! How far a roll has come: a line for each step, and what is left if it stops.
+
+use portolan_engine::NodeAddr;
+use portolan_shards::ClusterRef;
+use serde_json::json;
+
+use crate::session::{ClientError, Session};
+
+/// What is being done with a node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Step {
+    Draining,
+    Restarting,
+    Resuming,
+    Done,
+}
+
+pub(crate) struct Progress<'a> {
+    session: &'a Session,
+    /// The nodes that are skipped, or were restarted.
+    done: Vec<NodeAddr>,
+    last: Option<(NodeAddr, Step)>,
+}
+
+impl<'a> Progress<'a> {
+    pub(crate) fn new(session: &'a Session, skipped: &[NodeAddr]) -> Self {
+        Self {
+            session,
+            done: skipped.to_vec(),
+            last: None,
+        }
+    }
+
+    pub(crate) fn done(&self) -> &[NodeAddr] {
+        &self.done
+    }
+
+    /// Records that a step begins, and prints it.
+    pub(crate) fn enter(&mut self, node: &NodeAddr, step: Step) -> Result<(), ClientError> {
+        self.last = Some((node.clone(), step));
+        if step == Step::Resuming {
+            self.done.push(node.clone());
+        }
+        let word = match step {
+            Step::Draining => "draining",
+            Step::Restarting => "restarting",
+            Step::Resuming => "resuming",
+            Step::Done => "done",
+        };
+        self.session.line(&match self.session.json() {
+            true => json!({"node": node, "step": word}).to_string(),
+            false => format!("{node}: {word}"),
+        })
+    }
+
+    /// The state that a stop leaves, and how to go on.
+    pub(crate) fn what_is_left(&self, cluster: &ClusterRef) -> String {
+        let done = Vec::from_iter(self.done.iter().map(NodeAddr::to_string));
+        let again = match done.is_empty() {
+            true => "repeat the roll".to_owned(),
+            false => format!("repeat the roll with --skip {}", done.join(",")),
+        };
+        let (node, state) = match &self.last {
+            None | Some((_, Step::Done)) => {
+                return format!("It leaves no node drained. To go on, {again}");
+            }
+            Some((node, Step::Draining)) => (node, "may be drained, and was not restarted"),
+            Some((node, Step::Restarting)) => (node, "is drained, and may be down"),
+            Some((node, Step::Resuming)) => (node, "was restarted, and may still be drained"),
+        };
+        format!(
+            "Node {node} {state}. To go on, run `portolan node resume {cluster} {node}`, and {again}"
+        )
+    }
+}

@@ -1,0 +1,221 @@
+//! `portolan cluster roll`: restarts one node after another.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use clap::Args;
+use portolan_api_types::clusters as api;
+use portolan_engine::{NodeAddr, NodeId};
+use portolan_shards::{ClusterRef, ClusterView, NodeView};
+use serde_json::json;
+
+use crate::maintenance::node::resume;
+use crate::maintenance::progress::{Progress, Step};
+use crate::maintenance::restart::RestartCommand;
+use crate::maintenance::schedule::{fault, lone_master, nodes, obstacle, pending, process};
+use crate::maintenance::wait::{not_yet, parse_timeout, until};
+use crate::session::table::{count, table, word};
+use crate::session::{ClientError, Session};
+
+/// A cluster, and the command that restarts one of its nodes.
+#[derive(Debug, Args)]
+pub struct Roll {
+    /// The cluster
+    #[arg(value_name = "NS/NAME")]
+    cluster: ClusterRef,
+    /// How long each step may take: the command, the restart, catching up
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_timeout)]
+    timeout: Duration,
+    /// Leave these nodes out, such as those that an earlier roll has restarted
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    skip: Vec<NodeAddr>,
+    /// The command restarts nothing, so do not wait for a new process
+    #[arg(long)]
+    no_restart: bool,
+    /// Only check the cluster, and show the commands in their order
+    #[arg(long)]
+    dry_run: bool,
+    /// The command, which runs here, without a shell. {addr}, {host}, {port}, {id} and {site} stand for those of the
+    /// node, which are also in the variables PORTOLAN_NODE_ADDR, PORTOLAN_NODE_HOST and so on
+    #[arg(last = true, required = true)]
+    command: Vec<String>,
+}
+
+impl Roll {
+    /// Runs the command, until it is done or `signal` names what has interrupted it.
+    pub async fn run(
+        self,
+        session: &Session,
+        signal: impl Future<Output = impl Display>,
+    ) -> Result<(), ClientError> {
+        let mut roller = Roller {
+            roll: &self,
+            session,
+            command: RestartCommand::new(&self.command),
+            progress: Progress::new(session, &self.skip),
+        };
+        let interrupted = async { ClientError::Failed(format!("interrupted by {}", signal.await)) };
+        let mut interrupted = std::pin::pin!(interrupted);
+        let plan = tokio::select! {
+            error = &mut interrupted => return Err(error),
+            plan = roller.plan() => plan?,
+        };
+        if self.dry_run {
+            return print_plan(session, &plan);
+        }
+        let outcome = tokio::select! {
+            biased;
+            error = interrupted => Err(error),
+            outcome = roller.roll_all() => outcome,
+        };
+        roller.command.end().await;
+        if let Err(error) = outcome {
+            let left = roller.progress.what_is_left(&self.cluster);
+            return Err(ClientError::Failed(format!(
+                "the roll has stopped: {error}. {left}"
+            )));
+        }
+        let rolled = count(roller.progress.done().len() - self.skip.len(), "node");
+        match session.json() {
+            true => Ok(()),
+            false => session.line(&format!("cluster {} is rolled: {rolled}", self.cluster)),
+        }
+    }
+}
+
+/// The nodes in their order, each with its command.
+type RollPlan = Vec<(NodeView, Vec<String>)>;
+
+fn print_plan(session: &Session, plan: &RollPlan) -> Result<(), ClientError> {
+    if session.json() {
+        let steps = plan.iter();
+        let steps =
+            steps.map(|(it, words)| json!({"node": it.addr, "role": it.role, "command": words}));
+        return session.show_json(&json!({"nodes": Vec::from_iter(steps)}));
+    }
+    let quoted = |it: &String| match it.is_empty() || it.contains(char::is_whitespace) {
+        true => format!("{it:?}"),
+        false => it.clone(),
+    };
+    let rows = plan.iter().map(|(node, words)| {
+        let command = Vec::from_iter(words.iter().map(quoted)).join(" ");
+        [node.addr.to_string(), word(&node.role), command]
+    });
+    session.print_text(table(["ADDRESS", "ROLE", "COMMAND"], rows, session.width()).into())
+}
+
+/// A roll that is under way.
+struct Roller<'a> {
+    roll: &'a Roll,
+    session: &'a Session,
+    command: RestartCommand<'a>,
+    progress: Progress<'a>,
+}
+
+impl Roller<'_> {
+    /// Refuses what is known to fail before any node is touched.
+    async fn plan(&self) -> Result<RollPlan, ClientError> {
+        let (name, skip) = (&self.roll.cluster, &self.roll.skip);
+        let cluster = self.observe().await?;
+        let is_unknown = |addr: &&NodeAddr| nodes(&cluster).all(|it| it.addr != **addr);
+        if let Some(addr) = skip.iter().find(is_unknown) {
+            return Err(ClientError::Usage(format!(
+                "--skip: {name} has no node at {addr}"
+            )));
+        }
+        if let Some(why) = obstacle(&cluster, skip, None).or_else(|| lone_master(&cluster, skip)) {
+            return Err(ClientError::refused(
+                409,
+                format!("{name} cannot be rolled: {why}"),
+            ));
+        }
+        let plan = pending(&cluster, skip).into_iter().map(|node| {
+            self.process_to_replace(node)?;
+            Ok((node.clone(), self.command.words_for(node)?))
+        });
+        plan.collect()
+    }
+
+    /// Each node is chosen when its turn comes, because a failover may have changed the roles.
+    async fn roll_all(&mut self) -> Result<(), ClientError> {
+        loop {
+            let cluster = self.await_health(None).await?;
+            match pending(&cluster, self.progress.done()).first() {
+                Some(node) => self.roll_one(node).await?,
+                None => return Ok(()),
+            }
+        }
+    }
+
+    async fn roll_one(&mut self, node: &NodeView) -> Result<(), ClientError> {
+        let (session, name, timeout) = (self.session, &self.roll.cluster, self.roll.timeout);
+        let id = node.id.to_string();
+        self.progress.enter(&node.addr, Step::Draining)?;
+        let drain = async || Ok(session.api.call(api::drain_node(name, &id, false)).await?);
+        until(session, timeout, drain).await?;
+        // After a handover, all must follow the new master before the old one goes.
+        let cluster = self.await_health(Some(&node.id)).await?;
+        let old_process = self.process_to_replace(find(&cluster, node)?)?;
+
+        self.progress.enter(&node.addr, Step::Restarting)?;
+        self.command.run(node, timeout).await?;
+        if let Some(old_process) = old_process {
+            self.await_restart(node, old_process).await?;
+        }
+
+        self.progress.enter(&node.addr, Step::Resuming)?;
+        resume(session, name, &id, timeout).await?;
+        self.progress.enter(&node.addr, Step::Done)
+    }
+
+    /// None if the command restarts nothing.
+    fn process_to_replace<'n>(&self, node: &'n NodeView) -> Result<Option<&'n str>, ClientError> {
+        match process(node) {
+            _ if self.roll.no_restart => Ok(None),
+            Some(process) => Ok(Some(process)),
+            None => Err(ClientError::Failed(format!(
+                "the group cannot tell when node {} has restarted: upgrade its members, or use --no-restart with a \
+                 command that waits for the restart",
+                node.addr
+            ))),
+        }
+    }
+
+    async fn observe(&self) -> Result<ClusterView, ClientError> {
+        let with_status = api::cluster(&self.roll.cluster, false, true);
+        Ok(self.session.fetch(with_status).await?.data.cluster)
+    }
+
+    async fn await_health(&self, drained: Option<&NodeId>) -> Result<ClusterView, ClientError> {
+        until(self.session, self.roll.timeout, async || {
+            let cluster = self.observe().await?;
+            match obstacle(&cluster, &self.roll.skip, drained) {
+                Some(why) => Err(not_yet(why)),
+                None => Ok(cluster),
+            }
+        })
+        .await
+    }
+
+    /// A command may return while the old process still answers.
+    async fn await_restart(&self, node: &NodeView, old_process: &str) -> Result<(), ClientError> {
+        until(self.session, self.roll.timeout, async || {
+            let cluster = self.observe().await?;
+            let node = find(&cluster, node)?;
+            let why = match process(node) {
+                Some(process) if process != old_process => return Ok(()),
+                Some(_) => "has not restarted (a command that restarts nothing needs --no-restart)"
+                    .to_owned(),
+                None => fault(node).unwrap_or_else(|| "does not name its process".to_owned()),
+            };
+            Err(not_yet(format!("node {} {why}", node.addr)))
+        })
+        .await
+    }
+}
+
+/// A node as a later view has it.
+fn find<'a>(cluster: &'a ClusterView, node: &NodeView) -> Result<&'a NodeView, ClientError> {
+    let found = nodes(cluster).find(|it| it.id == node.id && it.addr == node.addr);
+    found.ok_or_else(|| ClientError::Failed(format!("node {} was moved or deleted", node.addr)))
+}

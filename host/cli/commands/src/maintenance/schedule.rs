@@ -1,0 +1,142 @@
+//! Whether a roll may take a node out of service, and which one is next. Pure.
+
+use portolan_engine::{NodeAddr, NodeId, Role};
+use portolan_shards::{ClusterView, NodeStatus, NodeView, ShardView};
+
+pub(crate) fn nodes(cluster: &ClusterView) -> impl Iterator<Item = &NodeView> {
+    cluster.shards.iter().flat_map(|shard| &shard.nodes)
+}
+
+/// The nodes that are not `done`, replicas first. So each shard fails over once, to a node that is done.
+pub(crate) fn pending<'a>(cluster: &'a ClusterView, done: &[NodeAddr]) -> Vec<&'a NodeView> {
+    let mut pending = Vec::from_iter(nodes(cluster).filter(|it| !done.contains(&it.addr)));
+    pending.sort_by_key(|node| node.role == Role::Master);
+    pending
+}
+
+/// What tells one run of a node's server from the next, if it answers.
+pub(crate) fn process(node: &NodeView) -> Option<&str> {
+    match node.status.as_ref()? {
+        NodeStatus::Up(report) | NodeStatus::Behind(report) => report.process.as_deref(),
+        _ => None,
+    }
+}
+
+/// Why no node may be restarted now. `skipped` nodes may be out of service if they are drained replicas; `current` is
+/// the node that the roll itself has drained.
+pub(crate) fn obstacle(
+    cluster: &ClusterView,
+    skipped: &[NodeAddr],
+    current: Option<&NodeId>,
+) -> Option<String> {
+    let of_node = |node: &NodeView| {
+        let is_current = Some(&node.id) == current;
+        let why = match node.drained {
+            true if node.role == Role::Master => "is drained, but is a master".to_owned(),
+            true if skipped.contains(&node.addr) => return None,
+            true if !is_current => "is drained: resume it, or leave it out with --skip".to_owned(),
+            false if is_current => "was resumed by somebody else".to_owned(),
+            _ => fault(node)?,
+        };
+        Some(format!("node {} {why}", node.addr))
+    };
+    let of_shard = |(index, shard)| Some(format!("shard {index} {}", shard_fault(shard)?));
+    let mut shards = cluster.shards.iter().enumerate();
+    nodes(cluster)
+        .find_map(of_node)
+        .or_else(|| shards.find_map(of_shard))
+}
+
+/// What is wrong with a node, as the rest of a sentence about it.
+pub(crate) fn fault(node: &NodeView) -> Option<String> {
+    Some(match &node.status {
+        None => "has no status".to_owned(),
+        Some(NodeStatus::Down { reason }) => format!("is down: {reason}"),
+        Some(NodeStatus::Refusing { reason }) => format!("is refusing: {reason}"),
+        Some(NodeStatus::Loading) => "is loading its data".to_owned(),
+        Some(NodeStatus::Behind(_)) => "is behind its master".to_owned(),
+        Some(NodeStatus::Up(it)) if it.role != node.role => "has not taken its role".to_owned(),
+        Some(NodeStatus::Up(_)) if node.needs_resync => "needs a resync".to_owned(),
+        Some(NodeStatus::Up(_)) => return None,
+    })
+}
+
+fn shard_fault(shard: &ShardView) -> Option<String> {
+    if let Some(why) = &shard.unwritable {
+        return Some(format!("takes no writes: {why}"));
+    }
+    if shard.loss.is_some() {
+        return Some("has lost writes, and nobody has accepted that".to_owned());
+    }
+    let slots = shard.migrating_slot.0?;
+    Some(format!("is migrating the slots {slots}"))
+}
+
+/// Says which master of a healthy cluster could not hand over when its turn comes.
+pub(crate) fn lone_master(cluster: &ClusterView, skipped: &[NodeAddr]) -> Option<String> {
+    let is_promotable =
+        |it: &NodeView| it.role == Role::Slave && !it.drained && it.priority != Some(0);
+    cluster.shards.iter().enumerate().find_map(|(index, shard)| {
+        let master = &shard.nodes.iter().find(|it| it.role == Role::Master)?.addr;
+        let is_alone = !shard.nodes.iter().any(is_promotable) && !skipped.contains(master);
+        is_alone.then(|| format!(
+            "shard {index} has no replica that can be promoted: add one, or leave its master out with --skip {master}"
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::maintenance::samples::{cluster, node};
+
+    fn at(ports: &[u16]) -> Vec<NodeAddr> {
+        ports.iter().map(|it| node(*it, "slave").addr).collect()
+    }
+
+    #[test]
+    fn all_replicas_come_before_the_first_master() {
+        let cluster = cluster();
+        let order =
+            |done| Vec::from_iter(pending(&cluster, &at(done)).iter().map(|it| it.addr.port()));
+        assert_eq!(order(&[]), [2, 4, 1, 3]);
+        assert_eq!(order(&[2, 1]), [4, 3]);
+    }
+
+    #[test]
+    fn a_replica_that_could_not_take_over_is_an_obstacle() {
+        let after = |change: fn(&mut NodeView), skipped: &[u16]| {
+            let mut cluster = cluster();
+            change(&mut cluster.shards[1].nodes[1]);
+            let skipped = at(skipped);
+            let why = obstacle(&cluster, &skipped, None).or(lone_master(&cluster, &skipped));
+            why.unwrap_or_default()
+        };
+        assert_eq!(after(|_| (), &[]), "");
+        let loading = after(|it| it.status = Some(NodeStatus::Loading), &[4]);
+        assert_eq!(loading, "node h:4 is loading its data");
+        assert_eq!(
+            after(|it| it.needs_resync = true, &[]),
+            "node h:4 needs a resync"
+        );
+        assert!(after(|it| it.priority = Some(0), &[]).ends_with("--skip h:3"));
+        assert_eq!(after(|it| it.priority = Some(0), &[3]), "");
+        assert!(after(|it| it.drained = true, &[]).starts_with("node h:4 is drained"));
+        assert!(after(|it| it.drained = true, &[4]).starts_with("shard 1 has no replica"));
+        assert_eq!(
+            after(|it| (it.drained, it.status) = (true, None), &[3, 4]),
+            ""
+        );
+    }
+
+    #[test]
+    fn only_a_drained_replica_is_restarted() {
+        let with = |index: usize, drained| {
+            let mut cluster = cluster();
+            cluster.shards[0].nodes[index].drained = drained;
+            obstacle(&cluster, &[], Some(&cluster.shards[0].nodes[index].id))
+        };
+        assert_eq!(with(1, true), None);
+        assert!(with(1, false).is_some() && with(0, true).is_some());
+    }
+}

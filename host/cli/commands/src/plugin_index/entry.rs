@@ -1,0 +1,89 @@
+//! One version of a plugin in an index.
+
+use std::fmt;
+
+use portolan_plugins::Digest;
+use portolan_sandbox::{CredentialAsk, Inspected, Provenance};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::plugin_index::Location;
+
+/// Where a description is cut, so that one manifest cannot fill an index.
+const DESCRIPTION_CHARS: usize = 500;
+
+/// One version of a plugin. Kinds, hosts and uses are plain text, so that an index can list those of a later release.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndexEntry {
+    /// The plugin's name.
+    pub name: String,
+    /// Its version.
+    pub version: String,
+    /// Its kind, as the API spells it: `dns-provider`.
+    pub kind: String,
+    /// The world that it implements.
+    pub world: String,
+    /// The description in its manifest.
+    pub description: String,
+    /// The links and the licence in its manifest.
+    #[serde(flatten)]
+    pub provenance: Provenance,
+    /// The digest of the component.
+    pub digest: Digest,
+    /// Its size in bytes.
+    pub size: usize,
+    /// Where it is.
+    pub url: Location,
+    /// The hosts that it requests.
+    pub hosts: Vec<String>,
+    /// The credentials that it requests.
+    pub credentials: Vec<CredentialUses>,
+}
+
+/// A credential, and what a plugin wants to do with it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CredentialUses {
+    /// Its name.
+    pub name: String,
+    /// As in a manifest: `header`, `hmac`.
+    pub uses: Vec<String>,
+}
+
+impl IndexEntry {
+    pub(crate) fn new(plugin: &Inspected, digest: Digest, url: Location) -> Self {
+        let manifest = &plugin.manifest;
+        let uses = |ask: &CredentialAsk| CredentialUses {
+            name: ask.name.clone(),
+            uses: ask.uses.iter().map(ToString::to_string).collect(),
+        };
+        Self {
+            name: manifest.name.clone(),
+            version: manifest.version.clone(),
+            kind: json!(plugin.kind()).as_str().unwrap_or_default().to_owned(),
+            world: manifest.world.clone(),
+            description: String::from_iter(manifest.description.chars().take(DESCRIPTION_CHARS)),
+            provenance: manifest.provenance(),
+            digest,
+            size: plugin.size,
+            url,
+            hosts: manifest.hosts.iter().map(ToString::to_string).collect(),
+            credentials: manifest.credentials.iter().map(uses).collect(),
+        }
+    }
+
+    /// Whether each of these words, in lower case, is in its name, kind, description, licence or hosts.
+    pub(crate) fn has_all(&self, words: &[String]) -> bool {
+        let texts = [&self.name, &self.kind, &self.description].into_iter();
+        let texts = texts.chain(&self.provenance.license).chain(&self.hosts);
+        let texts = Vec::from_iter(texts.map(|text| text.to_lowercase()));
+        let has = |word: &String| texts.iter().any(|text| text.contains(word.as_str()));
+        words.iter().all(has)
+    }
+}
+
+impl fmt::Display for CredentialUses {
+    /// `secret (header, hmac)`
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.name, self.uses.join(", "))
+    }
+}

@@ -1,0 +1,73 @@
+//! Any JSON as an indented outline, for output that only people read.
+
+use serde_json::Value;
+
+use crate::session::table::json_text;
+
+/// Keys and list items on lines of their own, what is in them indented below.
+pub fn outline(value: &Value) -> String {
+    let mut lines = Vec::new();
+    below(value, 0, &mut lines);
+    lines.join("\n")
+}
+
+fn below(value: &Value, depth: usize, lines: &mut Vec<String>) {
+    let indent = "  ".repeat(depth);
+    match value {
+        Value::Object(fields) => {
+            for (key, value) in fields {
+                entry(format!("{indent}{key}:"), value, depth, lines);
+            }
+        }
+        Value::Array(items) => {
+            for item in items {
+                entry(format!("{indent}-"), item, depth, lines);
+            }
+        }
+        leaf => lines.push(format!("{indent}{}", json_text(leaf))),
+    }
+}
+
+fn entry(head: String, value: &Value, depth: usize, lines: &mut Vec<String>) {
+    let text = match value {
+        Value::Null => "none".to_owned(),
+        Value::Object(fields) if fields.is_empty() => "none".to_owned(),
+        Value::Array(items) if items.is_empty() => "none".to_owned(),
+        Value::Object(_) | Value::Array(_) => {
+            lines.push(head);
+            return below(value, depth + 1, lines);
+        }
+        leaf => json_text(leaf),
+    };
+    lines.push(format!("{head} {text}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn whatever_is_there_is_shown() {
+        let value = json!({
+            "policy": "even-slots", "score": {"before": 0.5, "after": null},
+            "shards": [{"index": 0, "slots": 8192}, "more"], "rejected": []
+        });
+        // serde_json keeps keys in alphabetical order.
+        let expected = "\
+policy: even-slots
+rejected: none
+score:
+  after: none
+  before: 0.5
+shards:
+  -
+    index: 0
+    slots: 8192
+  - more";
+        assert_eq!(outline(&value), expected);
+        assert_eq!(outline(&json!("a sentence")), "a sentence");
+        assert_eq!(outline(&json!(null)), "");
+    }
+}

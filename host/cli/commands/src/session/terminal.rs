@@ -1,0 +1,180 @@
+//! The one place where the command line prints.
+//!
+//! Names, settings and messages come from other clients, from plugins and from servers. A terminal takes some
+//! characters in them as commands: to erase what it shows, to set its title, to fill the clipboard. So they are
+//! printed as JSON spells them, `\u001b`, which also leaves the meaning of printed JSON as it is.
+
+use std::fmt::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _, stderr, stdout};
+
+use console::{Style, Term};
+use serde_json::Value;
+
+use crate::session::error::ClientError;
+
+/// Prints lines on stdout. If the reader has closed the pipe, as `head` does, they are dropped: the command still
+/// does its work, and ends with its own exit code.
+///
+/// # Errors
+/// If stdout cannot be written for another reason.
+pub fn print(text: impl Into<Inert>) -> io::Result<()> {
+    match print_next(text) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        printed => printed,
+    }
+}
+
+/// Prints the next lines of a stream.
+///
+/// # Errors
+/// If stdout cannot be written, also because the reader has closed the pipe.
+pub fn print_next(text: impl Into<Inert>) -> io::Result<()> {
+    writeln!(stdout(), "{}", text.into())
+}
+
+/// Prints lines on stderr. Unlike `eprintln`, it does not panic if stderr cannot be written.
+pub fn print_error(text: &str) {
+    let _: io::Result<()> = writeln!(stderr(), "{}", Inert::from(text));
+}
+
+/// Prints a value or a file. A pipe or a file gets exactly these bytes.
+pub fn print_data(bytes: &[u8]) -> io::Result<()> {
+    if stdout().is_terminal() {
+        let text = String::from_utf8_lossy(bytes);
+        return print(text.strip_suffix('\n').unwrap_or(&text));
+    }
+    stdout().write_all(bytes)?;
+    stdout().flush()
+}
+
+/// Asks on the terminal whether to go on in spite of a warning.
+///
+/// # Errors
+/// Unless the answer is yes; so always without a terminal.
+pub fn confirm(warning: &str) -> Result<(), ClientError> {
+    let terminal = Term::stderr();
+    if terminal.is_term() {
+        let warning = one_line(warning);
+        terminal.write_str(&format!("portolan: {warning}. Continue? [y/N] "))?;
+        let answer = terminal.read_line().unwrap_or_default().to_lowercase();
+        if matches!(answer.trim(), "y" | "yes") {
+            return Ok(());
+        }
+    }
+    Err(ClientError::Failed(format!(
+        "nothing was changed: {warning}; if that is meant, repeat with --yes"
+    )))
+}
+
+/// Text that cannot steer a terminal. Its only escape codes are our own colours.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Inert(String);
+
+impl From<&str> for Inert {
+    /// Keeps line feeds and tabs, of which the layout is made.
+    fn from(text: &str) -> Self {
+        Self(escape(text, &['\n', '\t']))
+    }
+}
+
+impl From<String> for Inert {
+    fn from(text: String) -> Self {
+        text.as_str().into()
+    }
+}
+
+impl Inert {
+    /// One line in a colour.
+    pub fn styled(style: &Style, text: &str) -> Self {
+        Self(style.apply_to(one_line(text)).to_string())
+    }
+
+    /// The parts, with a separator between them.
+    pub fn join(parts: impl IntoIterator<Item = Self>, separator: &str) -> Self {
+        let parts: Vec<String> = parts.into_iter().map(|part| part.0).collect();
+        Self(parts.join(&Self::from(separator).0))
+    }
+
+    /// Whether there is no text.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl fmt::Display for Inert {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// Inert text without line feeds and tabs, so that it cannot pass for a line or a column of ours.
+pub fn one_line(text: &str) -> String {
+    escape(text, &[])
+}
+
+/// A document with [`one_line`] applied to all of its texts. A layout that is made of it measures what is printed.
+pub fn for_display(value: &Value) -> Value {
+    match value {
+        Value::String(text) => one_line(text).into(),
+        Value::Array(items) => items.iter().map(for_display).collect(),
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(name, value)| (one_line(name), for_display(value)))
+            .collect(),
+        Value::Null | Value::Bool(_) | Value::Number(_) => value.clone(),
+    }
+}
+
+fn escape(text: &str, kept: &[char]) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        match character {
+            _ if !steers(character) || kept.contains(&character) => escaped.push(character),
+            '\n' => escaped.push_str("\\n"),
+            '\t' => escaped.push_str("\\t"),
+            _ => {
+                // Writing to a string does not fail.
+                let _: fmt::Result = write!(escaped, "\\u{:04x}", u32::from(character));
+            }
+        }
+    }
+    escaped
+}
+
+/// The control characters (C0, DEL and C1), Unicode's separators of lines, and its characters that reorder text
+/// (the property `Bidi_Control`).
+fn steers(character: char) -> bool {
+    character.is_control()
+        || matches!(
+            character,
+            '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
+        )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_the_layout_is_left_of_the_control_characters() {
+        let text = "a\u{1b}[2J\r\u{9b}\u{202e}\t上海\n";
+        let escaped = r"a\u001b[2J\u000d\u009b\u202e";
+        assert_eq!(Inert::from(text).0, format!("{escaped}\t上海\n"));
+        assert_eq!(one_line(text), format!(r"{escaped}\t上海\n"));
+        assert_eq!(
+            for_display(&json!({"a\n": ["\u{7}", 1]})),
+            json!({r"a\n": [r"\u0007", 1]})
+        );
+    }
+
+    #[test]
+    fn printed_json_means_the_same_for_every_character() {
+        let all: String = ('\0'..='\u{2100}').chain(['\u{1f600}']).collect();
+        let value = json!({"text": all});
+        let printed = Inert::from(format!("{value:#}")).0;
+        assert!(!printed.contains(|it| it != '\n' && steers(it)));
+        assert_eq!(serde_json::from_str::<Value>(&printed).unwrap(), value);
+    }
+}

@@ -1,0 +1,187 @@
+//! `portolan site hook`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use portolan_api_types::resource::NoOptions;
+use portolan_api_types::sites::{HookList, HookResource};
+use portolan_site_model::{Direction, Moment, Phase};
+use serde_json::{Value, json};
+
+use crate::resource::{self, Fields, given};
+use crate::session::table::{labelled_table, or_empty};
+use crate::session::{ClientError, Session};
+use crate::sites::edit::{require, set, take};
+use crate::sites::flags::{milliseconds, optional, word};
+
+/// What to do with hooks.
+#[derive(Debug, Subcommand)]
+pub enum HookCommand {
+    /// Show all hooks
+    List,
+    /// Show a hook
+    Show {
+        /// The hook
+        name: String,
+    },
+    /// Create or change a hook for the plans that are made from now on; what is not given stays the same
+    Set {
+        /// The hook; those at the same place run in the order of their names
+        name: String,
+        #[command(flatten)]
+        changes: Box<HookChanges>,
+        #[command(flatten)]
+        call: Box<CallChanges>,
+        /// The whole hook as JSON, from a file or, with -, from stdin
+        #[arg(long, value_name = "FILE|-", conflicts_with_all = ["HookChanges", "CallChanges"])]
+        file: Option<PathBuf>,
+    },
+    /// Delete a hook
+    Delete {
+        /// The hook
+        name: String,
+    },
+}
+
+/// The fields of a hook.
+#[derive(Debug, Args)]
+pub struct HookChanges {
+    /// Run it before this phase: traffic, data, leadership or verify
+    #[arg(long, value_name = "PHASE", value_parser = word::<Phase>, conflicts_with = "after")]
+    before: Option<Phase>,
+    /// Run it after this phase
+    #[arg(long, value_name = "PHASE", value_parser = word::<Phase>)]
+    after: Option<Phase>,
+    /// The plans that have it [default: both]
+    #[arg(long, value_name = "evacuate|return|both", value_parser = optional("both", word::<Direction>))]
+    on: Option<Value>,
+    /// The site whose plans have it [default: all]
+    #[arg(long, value_name = "SITE|all", value_parser = optional("all", str::parse::<String>))]
+    site: Option<Value>,
+    /// Wait for a person to confirm this, instead of calling a URL
+    #[arg(long, value_name = "TEXT", conflicts_with = "CallChanges")]
+    approval: Option<String>,
+    /// The deadline of each attempt, or of the approval [default: 30s for a call, 24h for an approval]
+    #[arg(long, value_name = "DURATION|default", value_parser = optional("default", milliseconds))]
+    timeout: Option<Value>,
+}
+
+/// The fields of a hook's request.
+#[derive(Debug, Args)]
+pub struct CallChanges {
+    /// The URL to call; readers of plans see it, so put secrets into a credential
+    #[arg(long)]
+    url: Option<String>,
+    /// POST, PUT, PATCH, DELETE or GET [default: POST]
+    #[arg(long)]
+    method: Option<String>,
+    /// What to send [default: a description of the plan and the step]
+    #[arg(long, value_name = "JSON|default", value_parser = optional("default", str::parse::<String>))]
+    body: Option<Value>,
+    /// The credential to send
+    #[arg(long, value_name = "NAME|none", value_parser = optional("none", str::parse::<String>))]
+    credential: Option<Value>,
+    /// Whether the host may have a private address
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", hide_possible_values = true)]
+    allow_private: Option<bool>,
+    /// How often the call is tried, from 1 to 10 [default: 3]
+    #[arg(long, value_name = "N")]
+    attempts: Option<u32>,
+}
+
+impl HookCommand {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), ClientError> {
+        match self {
+            Self::List => resource::list::<HookResource>(session, table).await,
+            Self::Show { name } => resource::show::<HookResource>(session, &name).await,
+            Self::Set {
+                name,
+                changes,
+                call,
+                file,
+            } => {
+                let change = |hook| changes.apply(call.fields(), hook);
+                set::<HookResource>(session, &name, file.as_deref(), change).await
+            }
+            Self::Delete { name } => {
+                resource::delete::<HookResource>(session, &name, NoOptions {}).await
+            }
+        }
+    }
+}
+
+impl CallChanges {
+    fn fields(self) -> Fields {
+        given([
+            ("url", self.url.map(Value::from)),
+            ("method", self.method.map(Value::from)),
+            ("body", self.body),
+            ("credential", self.credential),
+            ("allow_private", self.allow_private.map(Value::from)),
+            ("attempts", self.attempts.map(Value::from)),
+        ])
+    }
+}
+
+impl HookChanges {
+    /// A call takes the place of an approval, and the reverse. The deadline of the one does not fit the other.
+    fn apply(self, call_changes: Fields, mut hook: Fields) -> Result<Fields, ClientError> {
+        let mut replaced = self.approval.as_ref().and_then(|_| hook.remove("call"));
+        if !call_changes.is_empty() {
+            let mut call = take(&mut hook, "call");
+            call.extend(call_changes);
+            hook.insert("call".into(), call.into());
+            replaced = hook.remove("approval");
+        }
+        if replaced.is_some() {
+            hook.remove("timeout_ms");
+        }
+        let moment = self
+            .before
+            .and(Some(Moment::Before))
+            .or(self.after.and(Some(Moment::After)));
+        hook.extend(given([
+            ("when", moment.map(|it| json!(it))),
+            ("phase", self.before.or(self.after).map(|it| json!(it))),
+            ("on", self.on),
+            ("site", self.site),
+            ("approval", self.approval.map(Value::from)),
+            ("timeout_ms", self.timeout),
+        ]));
+        let has_url = hook.get("call").is_some_and(|it| it["url"].is_string());
+        let needed = [
+            ("--before or --after", hook.contains_key("phase")),
+            (
+                "--url or --approval",
+                has_url || hook.contains_key("approval"),
+            ),
+        ];
+        require("hook", needed).map(|()| hook)
+    }
+}
+
+fn table(list: &HookList, width: Option<u16>) -> String {
+    let rows = list.hooks.iter().map(|hook| {
+        let call = hook.call.as_ref();
+        let task = match call {
+            Some(call) => format!("{} {}", or_empty(call.method().ok()), call.url),
+            None => format!("asks: {}", or_empty(hook.approval.as_ref())),
+        };
+        [
+            ("NAME", hook.name.clone()),
+            ("SITE", hook.site.as_deref().unwrap_or("all").to_owned()),
+            (
+                "ON",
+                hook.on
+                    .map_or_else(|| "both".to_owned(), |it| it.to_string()),
+            ),
+            ("WHEN", format!("{} {}", hook.when, hook.phase)),
+            ("STEP", task),
+            (
+                "CREDENTIAL",
+                or_empty(call.and_then(|it| it.credential.as_ref())),
+            ),
+        ]
+    });
+    labelled_table(rows, width)
+}

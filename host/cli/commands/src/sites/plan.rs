@@ -1,0 +1,171 @@
+//! `portolan site evacuate`, `return` and `plan`.
+
+use clap::{Args, Subcommand};
+use portolan_api_types::client::{CallError, Reply};
+use portolan_api_types::{Call, sites};
+use portolan_site_model::{Direction, Order, PlanAction, PlanRequest, PlanView};
+
+use crate::session::{ClientError, Session};
+use crate::sites::flags::{milliseconds, word};
+use crate::sites::follow::follow;
+use crate::sites::layout::Layout;
+use crate::sites::plan_text::{conclusion, introduction, table, title, whole};
+
+/// What an evacuation and a return have in common.
+#[derive(Debug, Args)]
+pub struct NewPlan {
+    /// The site
+    site: String,
+    /// What moves first [default: traffic-first; for a return, the reverse of its evacuation]
+    #[arg(long, value_name = "traffic-first|data-first", value_parser = word::<Order>)]
+    order: Option<Order>,
+    /// Go on in spite of risks, and leave what cannot move; no write is given up
+    #[arg(long)]
+    force: bool,
+    /// How long each of Portolan's own steps may take [default: 5m]
+    #[arg(long, value_name = "DURATION", value_parser = milliseconds)]
+    step_timeout: Option<u64>,
+    /// Carry the plan out at once, and follow its steps
+    #[arg(long)]
+    apply: bool,
+    /// Return as soon as the plan runs
+    #[arg(long, requires = "apply")]
+    no_wait: bool,
+    /// Show long lists in full
+    #[arg(long)]
+    all: bool,
+}
+
+impl NewPlan {
+    pub(crate) fn request(&self) -> PlanRequest {
+        PlanRequest {
+            order: self.order,
+            force: self.force,
+            step_timeout_ms: self.step_timeout,
+            apply: self.apply,
+            ..PlanRequest::default()
+        }
+    }
+
+    pub(crate) async fn create(
+        &self,
+        session: &Session,
+        direction: Direction,
+        request: &PlanRequest,
+    ) -> Result<(), ClientError> {
+        let layout = Layout::new(session, self.all);
+        let reply = send(session, sites::create_plan(&self.site, direction, request)).await?;
+        match (self.apply, self.no_wait) {
+            (false, _) => session.print(&reply, |view| whole(&view, layout)),
+            (true, true) => session.print(&reply, |view| conclusion(&view)),
+            (true, false) => follow(session, reply, |view| introduction(view, layout)).await,
+        }
+    }
+}
+
+/// What to do with plans.
+#[derive(Debug, Subcommand)]
+pub enum PlanCommand {
+    /// Show the last 100 plans, newest first
+    List,
+    /// Show a plan with its forecast, its steps and its report
+    Show {
+        /// The plan
+        id: u64,
+        /// Follow its steps until it stops; exit with 1 unless it is done
+        #[arg(long)]
+        follow: bool,
+        /// Show long lists in full
+        #[arg(long)]
+        all: bool,
+    },
+    /// Carry out a proposed plan
+    Apply(Followed),
+    /// Stop a plan once the handovers and the call that are under way have ended
+    Pause(Selected),
+    /// Continue a paused plan, or try its failed step again
+    Resume(Followed),
+    /// Continue a failed plan after its failed step
+    Skip(Followed),
+    /// Give the approval that a plan waits for
+    Approve(Followed),
+    /// Deny the approval that a plan waits for, which fails its step
+    Reject(Selected),
+    /// Take a plan back, with a new plan in the other direction
+    Rollback(Followed),
+}
+
+/// The plan that an action is for.
+#[derive(Debug, Args)]
+pub struct Selected {
+    /// The plan
+    id: u64,
+    /// Refuse unless the plan stands at the step with this number
+    #[arg(long, value_name = "N")]
+    step: Option<usize>,
+}
+
+/// The same, for an action after which a plan runs.
+#[derive(Debug, Args)]
+pub struct Followed {
+    #[command(flatten)]
+    plan: Selected,
+    /// Return at once, instead of following the steps
+    #[arg(long)]
+    no_wait: bool,
+}
+
+impl PlanCommand {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), ClientError> {
+        let stopping = |plan| Followed {
+            plan,
+            no_wait: true,
+        };
+        let (action, Followed { plan, no_wait }) = match self {
+            Self::List => {
+                return session
+                    .query(sites::plans(), |it| table(&it.plans, session.width()))
+                    .await;
+            }
+            Self::Show { id, follow, all } => {
+                return show(session, id, follow, Layout::new(session, all)).await;
+            }
+            Self::Apply(it) => (PlanAction::Apply, it),
+            Self::Pause(it) => (PlanAction::Pause, stopping(it)),
+            Self::Resume(it) => (PlanAction::Resume, it),
+            Self::Skip(it) => (PlanAction::Skip, it),
+            Self::Approve(it) => (PlanAction::Approve, it),
+            Self::Reject(it) => (PlanAction::Reject, stopping(it)),
+            Self::Rollback(it) => (PlanAction::Rollback, it),
+        };
+        let reply = send(session, sites::act(plan.id, action, plan.step)).await?;
+        // A plan that has changed nothing is taken back without another one.
+        let is_dropped = action == PlanAction::Rollback && reply.json()["id"] == plan.id;
+        match no_wait || is_dropped {
+            true => session.print(&reply, |view| conclusion(&view)),
+            false => follow(session, reply, |view| title(&view.plan)).await,
+        }
+    }
+}
+
+async fn show(
+    session: &Session,
+    id: u64,
+    follows: bool,
+    layout: Layout,
+) -> Result<(), ClientError> {
+    let reply = session.api.call(sites::plan(id)).await?;
+    match follows {
+        true => follow(session, reply, |view| introduction(view, layout)).await,
+        false => session.print(&reply, |view| whole(&view, layout)),
+    }
+}
+
+/// Sends a change once. A repeated approval could count for the next step.
+async fn send(session: &Session, call: Call<PlanView>) -> Result<Reply<PlanView>, CallError> {
+    session.api.call(call).await.inspect_err(|error| {
+        if error.is_transient() && !session.json() {
+            session.note("`portolan site plan list` shows whether the request has taken effect");
+        }
+    })
+}

@@ -1,0 +1,16 @@
+//! Proposes the sites and the service that answer a name as its fixed records do. Pure.
+//!
+//! * `answers`: which addresses each line of a name gets, and which of its record sets a service can stand for.
+//! * `sites`: the sites that have those addresses, existing or new.
+//! * `proposer`: the service over those sites. `proposal`: the result, and what an operator may choose.
+
+mod answers;
+mod proposal;
+mod proposer;
+mod sites;
+
+pub use proposal::{Proposals, ProposedSite, ServiceChoices, ServiceProposal};
+pub use proposer::Proposer;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,136 @@
+//! Finds the sites that have the addresses of a line, and makes those that are missing.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use portolan_dns::{Family, InvalidField, SiteCode};
+use portolan_lines::{Addresses, Intent, Site, SiteAddresses};
+
+use crate::proposals::answers::Weighted;
+
+/// The sites that exist, and those that were proposed so far.
+#[derive(Default)]
+pub(crate) struct SitePool {
+    pub(crate) sites: Vec<Site>,
+    /// How many of them exist. The proposed ones follow.
+    pub(crate) existing: usize,
+    known: SiteAddresses,
+}
+
+impl SitePool {
+    pub(crate) fn new(sites: Vec<Site>, known: SiteAddresses) -> Self {
+        let existing = sites.len();
+        Self {
+            sites,
+            existing,
+            known,
+        }
+    }
+
+    /// The addresses of a site in these families.
+    pub(crate) fn addresses(&self, index: usize, families: &[Family]) -> Vec<IpAddr> {
+        let code = &self.sites[index].code;
+        let known = families
+            .iter()
+            .filter_map(|family| self.known.get(&(code.clone(), *family)));
+        known.flatten().copied().collect()
+    }
+
+    /// The sites that together have exactly the addresses of a line, each with the weight of one of its addresses.
+    /// `codes` has the operator's codes for new sites, by the proposed ones.
+    pub(crate) fn cover(
+        &mut self,
+        mut line: Weighted,
+        families: &[Family],
+        codes: &BTreeMap<SiteCode, SiteCode>,
+    ) -> Result<Vec<(usize, Option<u32>)>, InvalidField> {
+        let mut chosen = Vec::new();
+        while let Some((&first, &weight)) = line.first_key_value() {
+            let index = match self.best_fit(&line, families) {
+                Some(index) => index,
+                // A new site has one address per family, so that each name can use any of them without the others.
+                None => {
+                    let is_partner = |(other, its): &(&IpAddr, &Option<u32>)| {
+                        Family::of(**other) != Family::of(first) && **its == weight
+                    };
+                    let partner = line.iter().find(is_partner).map(|(address, _)| *address);
+                    self.add(first, partner, codes)?
+                }
+            };
+            let mut weight = None;
+            for address in self.addresses(index, families) {
+                weight = line.remove(&address).flatten();
+            }
+            chosen.push((index, weight));
+        }
+        Ok(chosen)
+    }
+
+    /// Of the sites whose addresses are all on the line, with one weight, the one with the most.
+    fn best_fit(&self, line: &Weighted, families: &[Family]) -> Option<usize> {
+        // The addresses of a host name change at any time, so they only happen to be the line's.
+        let indices = (0..self.sites.len()).filter(|index| self.sites[*index].host.is_none());
+        let fitting = indices.filter_map(|index| {
+            let addresses = self.addresses(index, families);
+            let weight = line.get(addresses.first()?)?;
+            let fits = addresses.iter().all(|it| line.get(it) == Some(weight));
+            fits.then_some((Reverse(addresses.len()), index))
+        });
+        fitting.min().map(|(_, index)| index)
+    }
+
+    /// Adds a site that serves nothing yet.
+    fn add(
+        &mut self,
+        address: IpAddr,
+        partner: Option<IpAddr>,
+        codes: &BTreeMap<SiteCode, SiteCode>,
+    ) -> Result<usize, InvalidField> {
+        let is_taken = |code: &str| {
+            let mut sites = self.sites.iter();
+            sites.any(|site| site.code.as_str().eq_ignore_ascii_case(code))
+        };
+        let words = address.to_string().replace(['.', ':'], "-");
+        let proposed = unused(&format!("ip-{}", words.trim_matches('-')), &is_taken);
+        let proposed = SiteCode::parse(&proposed).map_err(|why| InvalidField::new("sites", why))?;
+        let code = codes.get(&proposed).unwrap_or(&proposed).clone();
+        if is_taken(code.as_str()) {
+            let sentence = format!("another site has the code {code}; choose a new one");
+            return Err(InvalidField::new(format!("sites.{proposed}"), sentence));
+        }
+        let mut addresses = BTreeMap::new();
+        for address in partner.into_iter().chain([address]) {
+            let family = Family::of(address);
+            self.known.insert((code.clone(), family), vec![address]);
+            addresses.insert(family, Addresses::Fixed(vec![address]));
+        }
+        self.sites.push(Site {
+            code,
+            name: String::new(),
+            member: None,
+            other_members: Default::default(),
+            own_names: Default::default(),
+            lines: Vec::new(),
+            fallback: None,
+            addresses,
+            host: None,
+            check_address: None,
+            check: None,
+            min_healthy: None,
+            weight: None,
+            intent: Intent::Auto,
+        });
+        Ok(self.sites.len() - 1)
+    }
+}
+
+/// `stem`, or else the first of `stem_2`, `stem_3` and so on that is free.
+pub(crate) fn unused(stem: &str, is_taken: &dyn Fn(&str) -> bool) -> String {
+    let (mut name, mut number) = (stem.to_owned(), 1);
+    while is_taken(&name) {
+        number += 1;
+        name = format!("{stem}_{number}");
+    }
+    name
+}

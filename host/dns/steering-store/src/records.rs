@@ -1,0 +1,34 @@
+//! A zone's desired record sets: as requests give them, how they are changed, and how they are found. The crate does
+//! no I/O; `portolan-steering` reads and writes the store.
+//!
+//! * `spec`, `value`: record sets in requests, and their checks.
+//! * `address`: which set a request is about. `operation`: what it does to that set.
+//! * `edits`: what a list of edits does to the documents of a zone's names. `batch`: such a list in a request.
+//! * `view`: a set in answers. `notes`: what clients get in place of a paused one.
+//! * `page`: the list of a zone's sets. `matcher`: whether a stored set fits the filter of a list.
+
+mod address;
+mod batch;
+mod edits;
+mod matcher;
+mod notes;
+mod operation;
+mod page;
+mod spec;
+mod value;
+mod view;
+
+pub use address::SetAddress;
+pub use batch::{EditCounts, EditSpec, EditsSpec, KeySpec};
+pub use edits::{EditPlace, MAX_NAME_BYTES, NameChange, apply_edits, check_name_sets, check_tag};
+#[cfg(feature = "fuzzing")]
+pub use matcher::finds;
+pub use notes::instead_of;
+pub use operation::{SetOperation, SetPatch, SetSpec, for_shell};
+pub use page::{RecordSetPage, SetFilter, SetSource, read_page};
+pub use spec::{RecordSpec, RecordsSpec, check_zone};
+pub use value::ValueSpec;
+pub use view::RecordSetView;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,140 @@
+//! What a list of edits does to the documents of a zone's names.
+
+use portolan_consensus::documents::encode;
+use portolan_dns::{Desired, RecordKey, Refusal, cannot_coexist};
+use portolan_types::Revision;
+
+use crate::{DesiredSets, NameDocuments, NameWrite, SetChange, SetEdit, SteeringError, set_tag};
+
+/// The largest document of desired record sets at one name. The document of owned record sets there is
+/// somewhat larger, and the store accepts values up to 1.5 MiB.
+pub const MAX_NAME_BYTES: usize = 384 << 10;
+
+/// Gives the path in a request of the edit with an index. It also gets the field of the record set that is at fault.
+pub type EditPlace<'a> = &'a (dyn Fn(usize, &str) -> String + Sync);
+
+/// What happens at one name.
+pub struct NameChange {
+    /// Its new document.
+    pub write: NameWrite<DesiredSets>,
+    /// The sets that change, by key, each with the index of its edit.
+    pub changes: Vec<(usize, SetChange)>,
+}
+
+/// The names that change, in order. Those that are no longer desired come last. `before` has the documents of all names
+/// of the edits.
+pub fn apply_edits(
+    before: &NameDocuments<DesiredSets>,
+    edits: &[SetEdit],
+    place: EditPlace<'_>,
+) -> Result<Vec<NameChange>, SteeringError> {
+    let mut sorted: Vec<(usize, &SetEdit)> = edits.iter().enumerate().collect();
+    sorted.sort_by_key(|&(_, edit)| &edit.key);
+    for pair in sorted.windows(2) {
+        if let [(first, one), (second, other)] = pair
+            && one.key == other.key
+        {
+            let (key, first) = (&one.key, place(*first, "name"));
+            let why = format!("is about {key}, like {first}; a set has one edit");
+            return Err(SteeringError::invalid(place(*second, "name"), why));
+        }
+    }
+    let mut names = Vec::new();
+    for edits in sorted.chunk_by(|(_, one), (_, other)| one.key.name == other.key.name) {
+        let name = &edits[0].1.key.name;
+        let old = before.at(name).map_or(&[][..], |it| &it.records[..]);
+        let changes = changes_of(old, edits)?;
+        if changes.is_empty() {
+            continue;
+        }
+        let change_of = |key: &RecordKey| changes.binary_search_by(|(_, it)| it.key.cmp(key));
+        let staying = old.iter().filter(|set| change_of(&set.key).is_err());
+        let coming = changes.iter().filter_map(|(_, it)| it.after.as_ref());
+        let mut records: Vec<Desired> = staying.chain(coming).cloned().collect();
+        records.sort_by(|one, other| one.key.cmp(&other.key));
+        if let Some((field, Refusal { key, reason })) = fault(&records) {
+            // It may be a set that stays, and clashes with a new one.
+            let written = changes.iter().position(|(_, it)| it.after.is_some());
+            let (index, _) = &changes[change_of(&key).ok().or(written).unwrap_or_default()];
+            return Err(SteeringError::invalid(place(*index, field), reason));
+        }
+        let write = NameWrite {
+            name: name.clone(),
+            read: before.revision(name),
+            after: (!records.is_empty()).then_some(DesiredSets { records }),
+        };
+        names.push(NameChange { write, changes });
+    }
+    names.sort_by_key(|name| name.write.after.is_none());
+    Ok(names)
+}
+
+/// The edits of one name that change something. Both lists are sorted by key.
+fn changes_of(
+    old: &[Desired],
+    edits: &[(usize, &SetEdit)],
+) -> Result<Vec<(usize, SetChange)>, SteeringError> {
+    let mut changes = Vec::new();
+    for (index, edit) in edits {
+        let found = old.binary_search_by(|set| set.key.cmp(&edit.key));
+        let before = found.ok().map(|at| &old[at]);
+        check_tag(&edit.key, edit.expected, before)?;
+        if before != edit.after.as_ref() {
+            let change = SetChange {
+                key: edit.key.clone(),
+                before: before.cloned(),
+                after: edit.after.clone(),
+            };
+            changes.push((*index, change));
+        }
+    }
+    Ok(changes)
+}
+
+/// Checks that a set has the `ETag` that a request expects, if it expects one.
+pub fn check_tag(
+    key: &RecordKey,
+    expected: Option<Revision>,
+    current: Option<&Desired>,
+) -> Result<(), SteeringError> {
+    let Some(expected) = expected.filter(|tag| *tag != set_tag(current)) else {
+        return Ok(());
+    };
+    Err(SteeringError::Precondition(match current {
+        None => format!("{key} does not exist: somebody may have deleted it meanwhile"),
+        Some(_) if expected == Revision::ZERO => format!("{key} exists already"),
+        Some(_) => format!("{key} has another ETag: somebody changed it meanwhile; read it again"),
+    }))
+}
+
+/// Checks that these sets can be at one name together.
+pub fn check_name_sets(sets: &[Desired]) -> Result<(), Refusal> {
+    fault(sets).map_or(Ok(()), |(_, refusal)| Err(refusal))
+}
+
+/// Why these sets cannot be at one name together, and the field that is at fault.
+fn fault(sets: &[Desired]) -> Option<(&'static str, Refusal)> {
+    let keys = || sets.iter().map(|set| &set.key);
+    let refusal = |key: &RecordKey, reason| Refusal {
+        key: key.clone(),
+        reason,
+    };
+    let document = DesiredSets {
+        records: sets.to_vec(),
+    };
+    let bytes = encode(&document).len();
+    if bytes > MAX_NAME_BYTES {
+        let key = keys().next()?;
+        let name = &key.name;
+        let reason = format!(
+            "the record sets of {name} take {bytes} bytes, more than the {MAX_NAME_BYTES} of one name"
+        );
+        return Some(("values", refusal(key, reason)));
+    }
+    keys().filter(|key| key.rtype.is("CNAME")).find_map(|cname| {
+        let other = keys().find(|other| cannot_coexist(cname, other))?;
+        let reason =
+            format!("a CNAME allows no other records at its name, so {cname} and {other} exclude each other");
+        Some(("type", refusal(cname, reason)))
+    })
+}

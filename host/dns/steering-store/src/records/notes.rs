@@ -1,0 +1,44 @@
+//! What the clients of a record set get while it serves nothing.
+
+use portolan_dns::{LineCode, RecordKey, unicode_name};
+
+use crate::records::view::RecordSetView;
+
+/// Says what the clients of `key` get without it. `beside` are the sets at its name. `views` are the lines that are
+/// zones of their own, and so do not fall back.
+pub fn instead_of(key: &RecordKey, beside: &[RecordSetView], views: &[LineCode]) -> String {
+    let RecordKey {
+        name, rtype, line, ..
+    } = key;
+    let name = unicode_name(name.as_str()).unwrap_or_else(|| name.to_string());
+    let stands_in = |set: &&RecordSetView| {
+        // The clients of a CNAME ask for addresses.
+        let is_address = set.rtype.is("A") || set.rtype.is("AAAA");
+        let answers =
+            set.rtype == *rtype || set.rtype.is("CNAME") || (rtype.is("CNAME") && is_address);
+        answers && !set.paused && !set.is(key)
+    };
+    let depth = if views.contains(line) { 1 } else { usize::MAX };
+    let nearest = line.lineage().take(depth).find_map(|line| {
+        let mut served = beside.iter().filter(stands_in);
+        served.find(|set| set.line == line)
+    });
+    match nearest {
+        Some(set) if set.line == *line => {
+            format!("clients get the other {rtype} record sets of {name} on the line {line}")
+        }
+        Some(RecordSetView {
+            rtype: other,
+            line: around,
+            ..
+        }) => format!(
+            "clients on the line {line} get the {other} record set of {name} on the line {around}"
+        ),
+        None if beside.iter().any(|set| stands_in(&set)) => format!(
+            "clients on the line {line} get no {rtype} record of {name}, unless an unmanaged record answers"
+        ),
+        None => format!(
+            "clients get no {rtype} record of {name}, unless a wildcard or an unmanaged record answers"
+        ),
+    }
+}

@@ -1,0 +1,232 @@
+//! What a request does to one record set.
+
+use portolan_dns::{
+    Desired, DomainName, InvalidField, LineCode, RecordKey, RecordType, RecordValue, SetId, Ttl,
+    ZoneName,
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::SteeringError;
+use crate::records::spec::{RecordSpec, check_values, content};
+use crate::records::value::ValueSpec;
+
+/// The TTL of a set that a patch creates, unless it names one. Seconds.
+const STANDARD_TTL: i64 = 300;
+
+/// One record set, as a request gives it. The path says which. The fields that only answers have are accepted, so that
+/// an answer can be sent back.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetSpec {
+    /// In seconds.
+    ttl: Ttl,
+    /// Its records.
+    values: Vec<ValueSpec>,
+    /// Whether to take over a set that the provider has already, and replace its values.
+    #[serde(default)]
+    adopt: bool,
+    name: Option<String>,
+    #[serde(rename = "type")]
+    rtype: Option<RecordType>,
+    line: Option<LineCode>,
+    set_id: Option<SetId>,
+    paused: Option<bool>,
+    #[serde(rename = "unicode_name")]
+    _unicode_name: Option<String>,
+    #[serde(rename = "etag")]
+    _etag: Option<String>,
+    #[serde(rename = "service")]
+    _service: Option<String>,
+    #[serde(rename = "note")]
+    _note: Option<String>,
+    #[serde(rename = "trouble")]
+    _trouble: Option<String>,
+}
+
+/// A change of some parts of a record set. With `values` or `add`, it creates a set that does not exist.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SetPatch {
+    /// The TTL, in seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<Ttl>,
+    /// The TTL only for a set that is created; 300 by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub initial_ttl: Option<Ttl>,
+    /// Whether to take over a set that the provider has already, and replace its values.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub adopt: Option<bool>,
+    /// The values in place of all that it has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub values: Option<Vec<ValueSpec>>,
+    /// The contents of values to remove. A set is deleted with its last value.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub remove: Vec<String>,
+    /// Values to add. One that the set has already keeps its weight, unless another is given.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub add: Vec<ValueSpec>,
+}
+
+/// What a request does to one record set.
+#[derive(Debug)]
+pub enum SetOperation {
+    /// Creates or replaces it.
+    Put(SetSpec),
+    /// Changes parts of it.
+    Patch(SetPatch),
+    /// Resumes or pauses it.
+    Switch {
+        /// True resumes.
+        enabled: bool,
+        /// The content of the only value that this is about.
+        value: Option<String>,
+    },
+    /// Deletes it.
+    Delete,
+}
+
+impl SetOperation {
+    /// The set afterwards; none if it is deleted.
+    pub fn apply(
+        &self,
+        zone: &ZoneName,
+        key: &RecordKey,
+        current: Option<&Desired>,
+    ) -> Result<Option<Desired>, SteeringError> {
+        match (self, current) {
+            (Self::Put(spec), _) => Ok(Some(spec.check(zone, key)?)),
+            (Self::Patch(patch), _) if current.is_some() || patch.creates() => {
+                patch.apply(zone, key, current)
+            }
+            (Self::Switch { enabled, value }, Some(current)) => {
+                let mut set = current.clone();
+                let values = match value {
+                    Some(text) => {
+                        let at = position(zone, key, &set.values, text, "value")?;
+                        &mut set.values[at..=at]
+                    }
+                    None => &mut set.values[..],
+                };
+                for value in values {
+                    value.enabled = *enabled;
+                }
+                Ok(Some(set))
+            }
+            (Self::Delete, Some(_)) => Ok(None),
+            _ => Err(Self::not_found(zone, key)),
+        }
+    }
+
+    /// The error for a set that is not desired.
+    pub fn not_found(zone: &ZoneName, key: &RecordKey) -> SteeringError {
+        let name = for_shell(&key.name);
+        SteeringError::NotFound(format!(
+            "{key} is not among the desired records; if the provider has it, take it over with `portolan dns adopt \
+             {zone} {name}`"
+        ))
+    }
+}
+
+impl SetSpec {
+    fn check(&self, zone: &ZoneName, key: &RecordKey) -> Result<Desired, InvalidField> {
+        let is_its_name =
+            |name: &String| DomainName::in_zone(name, zone).is_ok_and(|it| it == key.name);
+        let agreements = [
+            ("name", self.name.iter().all(is_its_name)),
+            ("type", self.rtype.iter().all(|it| *it == key.rtype)),
+            ("line", self.line.iter().all(|it| *it == key.line)),
+            ("set_id", self.set_id.iter().all(|it| *it == key.set_id)),
+        ];
+        if let Some((field, _)) = agreements.into_iter().find(|(_, agrees)| !agrees) {
+            let why = format!("the path and the query say {key}");
+            return Err(InvalidField::new(field, why));
+        }
+        let set = spec(key, self.ttl, self.values.clone(), self.adopt).check(zone)?;
+        if self.paused == Some(set.serves()) {
+            let why = "follows from `enabled` of the values, which says otherwise; leave it out";
+            return Err(InvalidField::new("paused", why));
+        }
+        Ok(set)
+    }
+}
+
+impl SetPatch {
+    fn creates(&self) -> bool {
+        self.values.is_some() || !self.add.is_empty()
+    }
+
+    fn apply(
+        &self,
+        zone: &ZoneName,
+        key: &RecordKey,
+        current: Option<&Desired>,
+    ) -> Result<Option<Desired>, SteeringError> {
+        let mut values = match &self.values {
+            Some(values) => check_values(zone, &key.rtype, "values", values.clone())?,
+            None => current.map(|set| set.values.clone()).unwrap_or_default(),
+        };
+        for (index, text) in self.remove.iter().enumerate() {
+            let at = position(zone, key, &values, text, &format!("remove[{index}]"))?;
+            values.remove(at);
+        }
+        values.sort();
+        let had = values.len();
+        for added in check_values(zone, &key.rtype, "add", self.add.clone())? {
+            match values[..had].binary_search_by(|it| it.content.cmp(&added.content)) {
+                Ok(at) => {
+                    let weight = added.weight.or(values[at].weight);
+                    values[at] = RecordValue { weight, ..added };
+                }
+                Err(_) => values.push(added),
+            }
+        }
+        if values.is_empty() && !self.remove.is_empty() {
+            return Ok(None);
+        }
+        let ttl = self.ttl.or(current.map(|set| set.ttl)).or(self.initial_ttl);
+        let set = Desired {
+            key: key.clone(),
+            // In range, so the fallback is never taken.
+            ttl: ttl.unwrap_or(Ttl::new(STANDARD_TTL).unwrap_or(Ttl::MAX)),
+            values,
+            adopt: self.adopt.unwrap_or(current.is_some_and(|set| set.adopt)),
+            why: None,
+        };
+        Ok(Some(RecordSpec::from(set).check(zone)?))
+    }
+}
+
+/// A name as an argument of a command in a message. A shell would expand a wildcard.
+pub fn for_shell(name: &DomainName) -> String {
+    match name.as_str().starts_with('*') {
+        true => format!("'{name}'"),
+        false => name.to_string(),
+    }
+}
+
+fn spec(key: &RecordKey, ttl: Ttl, values: Vec<ValueSpec>, adopt: bool) -> RecordSpec {
+    RecordSpec {
+        name: key.name.to_string(),
+        rtype: key.rtype.clone(),
+        line: key.line.clone(),
+        set_id: key.set_id.clone(),
+        ttl,
+        values,
+        adopt,
+    }
+}
+
+/// Where the value is that a request means by `text`, in its `field`.
+fn position(
+    zone: &ZoneName,
+    key: &RecordKey,
+    values: &[RecordValue],
+    text: &str,
+    field: &str,
+) -> Result<usize, SteeringError> {
+    let wanted = content(zone, &key.rtype, text);
+    let wanted = wanted.map_err(|why| SteeringError::invalid(field, why))?;
+    let found = values.iter().position(|value| value.content == wanted);
+    found.ok_or_else(|| SteeringError::NotFound(format!("{key} has no value {wanted}")))
+}

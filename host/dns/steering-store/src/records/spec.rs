@@ -1,0 +1,235 @@
+//! Desired record sets as requests give them, and their checks.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap};
+
+use portolan_dns::{
+    BindingName, Desired, DomainName, InvalidField, LineCode, RecordKey, RecordType, RecordValue,
+    SetId, Ttl, ZoneName, cannot_coexist, canonical,
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::SteeringError;
+use crate::records::value::ValueSpec;
+
+/// All desired record sets of a zone, as a request gives them.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecordsSpec {
+    /// Optional. It is accepted so that the JSON of an answer can be sent back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<ZoneName>,
+    /// Optional, for the same reason.
+    #[serde(default, skip_serializing_if = "Option::is_none", rename = "provider")]
+    _provider: Option<BindingName>,
+    /// The record sets.
+    pub records: Vec<RecordSpec>,
+}
+
+impl From<Vec<RecordSpec>> for RecordsSpec {
+    fn from(records: Vec<RecordSpec>) -> Self {
+        Self {
+            zone: None,
+            _provider: None,
+            records,
+        }
+    }
+}
+
+/// A desired record set, as operators write it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecordSpec {
+    /// Its name, relative to the zone or in full.
+    pub name: String,
+    /// The type of its records.
+    #[serde(rename = "type")]
+    pub rtype: RecordType,
+    /// The line whose clients get it.
+    #[serde(default = "LineCode::default_line")]
+    pub line: LineCode,
+    /// What tells it from other sets with the same name, type and line.
+    #[serde(default = "SetId::none")]
+    pub set_id: SetId,
+    /// In seconds.
+    pub ttl: Ttl,
+    /// Its records.
+    pub values: Vec<ValueSpec>,
+    /// Whether to take over a set that the zone has already.
+    #[serde(default)]
+    pub adopt: bool,
+}
+
+/// Checks each record, and then the records against one another. The result is sorted by key.
+pub fn check_zone(
+    zone: &ZoneName,
+    records: Vec<RecordSpec>,
+) -> Result<Vec<Desired>, SteeringError> {
+    let mut checked: BTreeMap<RecordKey, (usize, Desired)> = BTreeMap::new();
+    for (index, record) in records.into_iter().enumerate() {
+        let desired = record.check(zone);
+        let desired = desired.map_err(|error| error.within(&format!("records[{index}].")))?;
+        if let Some((first, _)) = checked.get(&desired.key) {
+            return Err(SteeringError::invalid(
+                format!("records[{index}]"),
+                format!(
+                    "has the name, type, line and set_id of records[{first}]; join their values"
+                ),
+            ));
+        }
+        checked.insert(desired.key.clone(), (index, desired));
+    }
+    check_cnames(&checked)?;
+    Ok(checked.into_values().map(|(_, desired)| desired).collect())
+}
+
+/// The keys of one name are neighbours in the map, so each record set is compared only with those at its
+/// name.
+fn check_cnames(checked: &BTreeMap<RecordKey, (usize, Desired)>) -> Result<(), SteeringError> {
+    let mut by_name: BTreeMap<&DomainName, Vec<(&RecordKey, usize)>> = BTreeMap::new();
+    for (key, (index, _)) in checked {
+        by_name.entry(&key.name).or_default().push((key, *index));
+    }
+    for sets in by_name.values() {
+        for (key, index) in sets.iter().filter(|(key, _)| key.rtype.is("CNAME")) {
+            if let Some((other, at)) = sets.iter().find(|(other, _)| cannot_coexist(key, other)) {
+                return Err(SteeringError::invalid(
+                    format!("records[{index}]"),
+                    format!(
+                        "a CNAME allows no other records at its name, but records[{at}] is {other}"
+                    ),
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+impl RecordSpec {
+    /// Checks one record set, and gives its name and its values their canonical form.
+    pub fn check(mut self, zone: &ZoneName) -> Result<Desired, InvalidField> {
+        if let Cow::Owned(code) = portolan_rdata::narrow(self.line.as_str()) {
+            self.line = LineCode::parse(&code).map_err(|why| InvalidField::new("line", why))?;
+        }
+        let name =
+            DomainName::in_zone(&self.name, zone).map_err(|why| InvalidField::new("name", why))?;
+        self.line
+            .check_spelling()
+            .map_err(|why| InvalidField::new("line", why))?;
+        let (is_cname, is_apex) = (self.rtype.is("CNAME"), name.is_apex(zone));
+        if is_cname && is_apex {
+            return Err(InvalidField::new(
+                "type",
+                format!("the zone's own name cannot be a CNAME: {zone} has SOA and NS records"),
+            ));
+        }
+        let mut values = check_values(zone, &self.rtype, "values", self.values)?;
+        let fail = |message: &str| Err(InvalidField::new("values", message));
+        if values.is_empty() {
+            return fail("is empty; a record set has at least one value, or is deleted");
+        }
+        if is_cname && values.len() > 1 && values.iter().any(|value| value.weight.is_none()) {
+            return fail("are several, but a CNAME has one, unless each has a weight");
+        }
+        values.sort();
+        let key = RecordKey {
+            name,
+            rtype: self.rtype,
+            line: self.line,
+            set_id: self.set_id,
+        };
+        Ok(Desired {
+            key,
+            ttl: self.ttl,
+            values,
+            adopt: self.adopt,
+            why: None,
+        })
+    }
+}
+
+/// The values in canonical form and in their order. `field` is their path in the request.
+pub(crate) fn check_values(
+    zone: &ZoneName,
+    rtype: &RecordType,
+    field: &str,
+    given: Vec<ValueSpec>,
+) -> Result<Vec<RecordValue>, InvalidField> {
+    let mut values: Vec<RecordValue> = Vec::with_capacity(given.len());
+    // By content: its position in the request, and in `values`.
+    let mut places: HashMap<String, (usize, usize)> = HashMap::new();
+    for (index, ValueSpec(mut value)) in given.into_iter().enumerate() {
+        let fail = |why: String| InvalidField::new(format!("{field}[{index}]"), why);
+        value.content = content(zone, rtype, &value.content).map_err(fail)?;
+        match places.get(&value.content) {
+            // A value that is listed twice counts once.
+            Some((_, known)) if values[*known] == value => {}
+            Some((first, _)) => {
+                let content = &value.content;
+                return Err(fail(format!(
+                    "{content} is in {field}[{first}] too, with another weight or `enabled`"
+                )));
+            }
+            None => {
+                places.insert(value.content.clone(), (index, values.len()));
+                values.push(value);
+            }
+        }
+    }
+    Ok(values)
+}
+
+/// The canonical form of a value's content, or why it has none.
+pub(crate) fn content(zone: &ZoneName, rtype: &RecordType, text: &str) -> Result<String, String> {
+    let written = in_zone(rtype, text, zone);
+    let content = canonical(rtype, &written)?;
+    if content.len() > written.len() {
+        // An answer can always be sent back, though escapes make it longer.
+        canonical(rtype, &content).map_err(|why| format!("{why}, with its escapes"))?;
+    }
+    Ok(content)
+}
+
+/// The types whose values end with a host name.
+const OF_HOSTS: [&str; 9] = [
+    "AFSDB", "ALIAS", "CNAME", "DNAME", "KX", "MX", "NS", "PTR", "SRV",
+];
+
+/// The host name at the end of a value, if it has no dot.
+fn relative_host<'a>(rtype: &RecordType, content: &'a str) -> Option<&'a str> {
+    let host = content.rsplit([' ', '\t']).next()?;
+    (!host.is_empty() && !host.contains('.') && OF_HOSTS.contains(&rtype.as_str())).then_some(host)
+}
+
+/// Completes a host name of one label with the zone, as a zone file does: `5 mx` means `5 mx.example.com`. A
+/// name with a dot in it or at its end is absolute.
+fn in_zone<'a>(rtype: &RecordType, content: &'a str, zone: &ZoneName) -> Cow<'a, str> {
+    let written = content.trim_end();
+    let Some(host) = relative_host(rtype, written) else {
+        return content.into();
+    };
+    match written.strip_suffix('@') {
+        Some(before) if host == "@" => format!("{before}{zone}").into(),
+        _ => format!("{written}.{zone}").into(),
+    }
+}
+
+impl From<Desired> for RecordSpec {
+    fn from(mut desired: Desired) -> Self {
+        for value in &mut desired.values {
+            if relative_host(&desired.key.rtype, &value.content).is_some() {
+                value.content.push('.');
+            }
+        }
+        Self {
+            name: desired.key.name.to_string(),
+            rtype: desired.key.rtype,
+            line: desired.key.line,
+            set_id: desired.key.set_id,
+            ttl: desired.ttl,
+            values: desired.values.into_iter().map(ValueSpec).collect(),
+            adopt: desired.adopt,
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The stored documents of the history, and their keys. All are from feature level 2.
+
+use portolan_dns::{DomainName, ZoneName};
+use portolan_steering_store::keys;
+use portolan_types::Document;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::changes::delta::{ChangeCounts, Delta};
+
+/// What kind of request made a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ChangeKind {
+    /// A change of single record sets.
+    Edit,
+    /// A new list of all record sets.
+    Replacement,
+    /// An import of a file.
+    Import,
+    /// Record sets of the provider were taken over.
+    Adoption,
+    /// Record sets were left at the provider, unmanaged.
+    Release,
+    /// A change of a service, and of the record sets that it replaces.
+    Service,
+    /// `portolan apply`.
+    Apply,
+    /// A revert.
+    Revert,
+}
+
+/// What a request does as a whole, which its writes do not show.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Via {
+    /// It imports a file.
+    Import,
+    /// It applies the whole desired state.
+    Apply,
+}
+
+impl Via {
+    /// The header in which a client names it. Older servers ignore it.
+    pub const HEADER: &str = "portolan-via";
+
+    /// None for any other name, which a later release may send.
+    pub fn parse(name: &[u8]) -> Option<Self> {
+        let mut all = [Self::Import, Self::Apply].into_iter();
+        all.find(|it| it.as_str().as_bytes() == name)
+    }
+
+    /// Its name in that header, and in an [`Author`](portolan_consensus::Author).
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Import => "import",
+            Self::Apply => "apply",
+        }
+    }
+}
+
+/// What one request changed in a zone. Its deltas are in [`Part`]s.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    /// Milliseconds since 1970, by the clock of the member that took the request.
+    pub(crate) at_ms: u64,
+    pub(crate) author: String,
+    pub(crate) kind: ChangeKind,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reverts: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reverts_to_ms: Option<u64>,
+    pub(crate) counts: ChangeCounts,
+    /// Whether the request's last transaction was committed.
+    pub(crate) complete: bool,
+    /// All of its parts, also those that are not kept.
+    pub(crate) parts: Vec<PartRange>,
+}
+
+/// What a [`Part`] has, so that a page or a search reads only the parts that it needs.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct PartRange {
+    pub(crate) count: usize,
+    pub(crate) first: DomainName,
+    pub(crate) last: DomainName,
+}
+
+impl PartRange {
+    pub(crate) fn of(zone: &ZoneName, deltas: &[Delta]) -> Self {
+        let names = || deltas.iter().flat_map(Delta::names);
+        let apex = || DomainName::apex(zone);
+        Self {
+            count: deltas.len(),
+            first: names().min().unwrap_or_else(apex),
+            last: names().max().unwrap_or_else(apex),
+        }
+    }
+
+    pub(crate) fn covers(&self, name: &DomainName) -> bool {
+        self.first <= *name && *name <= self.last
+    }
+}
+
+/// Some deltas of an entry, all from one transaction.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Part {
+    pub(crate) deltas: Vec<Delta>,
+}
+
+/// The history of a zone has every change after this time.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Start {
+    /// Milliseconds since 1970.
+    pub(crate) at_ms: u64,
+}
+
+impl Document for Entry {}
+impl Document for Part {}
+impl Document for Start {}
+
+/// A key that no other entry has.
+pub(crate) fn new_key(zone: &ZoneName, at_ms: u64) -> String {
+    let (prefix, random) = (keys::names_in(keys::CHANGES, zone), rand::random::<u64>());
+    format!("{prefix}{at_ms:013}-{random:016x}")
+}
+
+/// The time in the key of an entry. It spares decoding the entry.
+pub(crate) fn time_in(key: &str) -> u64 {
+    let time = || key.rsplit_once('/')?.1.split_once('-')?.0.parse().ok();
+    time().unwrap_or(0)
+}
+
+/// The prefix of the parts of the entry with this key.
+pub(crate) fn parts_of(key: &str) -> String {
+    let rest = key.strip_prefix(keys::CHANGES).unwrap_or(key);
+    format!("{}{rest}/", keys::CHANGE_PARTS)
+}
+
+/// The key of one part of the entry with this key.
+pub(crate) fn part_key(key: &str, index: usize) -> String {
+    format!("{}{index}", parts_of(key))
+}

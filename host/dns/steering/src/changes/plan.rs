@@ -1,0 +1,268 @@
+//! What a revert has to change.
+
+use std::collections::{BTreeMap, BTreeSet, btree_map};
+
+use portolan_consensus::State;
+use portolan_dns::{DomainName, ZoneName};
+use portolan_steering_store::SteeringError;
+use portolan_types::now_ms;
+use sha2::{Digest as _, Sha256};
+
+use crate::changes::delta::{ChangeCounts, Delta, DeltaState, DeltaSubject};
+use crate::changes::log::DesiredState;
+use crate::changes::time::{parse_time, rfc3339};
+use crate::changes::view::{DeltaView, RevertPreview, RevertQuery, RevertSpec, checked_limit};
+
+/// How far a client's clock may be ahead of the member's. Milliseconds.
+const CLOCK_SKEW_MS: u64 = 60_000;
+/// How many conflicts a refusal names.
+const NAMED: usize = 5;
+
+/// Gives the desired state of a record set or a service now.
+type Current<'a> = &'a mut dyn FnMut(&DeltaSubject) -> Result<Option<DeltaState>, SteeringError>;
+
+/// What to revert.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RevertTarget {
+    /// The entry with this number.
+    Entry(u64),
+    /// All entries after this time. Milliseconds since 1970.
+    Time(u64),
+}
+
+impl RevertTarget {
+    /// The target of a request, which names one of the two.
+    pub fn parse(
+        entry: Option<u64>,
+        as_of: Option<&str>,
+        time_zone: Option<&str>,
+    ) -> Result<Self, SteeringError> {
+        let text = match (entry, as_of) {
+            (Some(id), None) => return Ok(Self::Entry(id)),
+            (None, Some(text)) => text,
+            _ => {
+                let message =
+                    "name either the `entry` to revert, or the time `as_of` to go back to";
+                return Err(SteeringError::invalid("entry", message));
+            }
+        };
+        let now_ms = now_ms();
+        let at_ms = parse_time(text, time_zone, now_ms);
+        let at_ms = at_ms.map_err(|why| SteeringError::invalid("as_of", why))?;
+        if at_ms > now_ms + CLOCK_SKEW_MS {
+            let message = format!("{} is in the future", rfc3339(at_ms));
+            return Err(SteeringError::invalid("as_of", message));
+        }
+        Ok(Self::Time(at_ms))
+    }
+
+    pub(crate) fn entry(self) -> Option<u64> {
+        match self {
+            Self::Entry(id) => Some(id),
+            Self::Time(_) => None,
+        }
+    }
+
+    pub(crate) fn time(self) -> Option<u64> {
+        match self {
+            Self::Entry(_) => None,
+            Self::Time(at_ms) => Some(at_ms),
+        }
+    }
+}
+
+/// All recorded changes of one record set or service, taken together.
+struct Span {
+    /// From before the first change to after the last.
+    delta: Delta,
+    /// Whether the provider had unmanaged records in its place before.
+    was_unmanaged: bool,
+    /// Whether they were left there afterwards.
+    is_unmanaged: bool,
+    /// The name at which services and fixed sets can take over from one another.
+    shared_name: Option<DomainName>,
+}
+
+impl Span {
+    fn new(delta: Delta) -> Self {
+        let is_shared = match &delta.subject {
+            DeltaSubject::Set(key) => ["A", "AAAA", "CNAME"].contains(&key.rtype.as_str()),
+            DeltaSubject::Service(_) => true,
+        };
+        Self {
+            was_unmanaged: delta.unmanaged && delta.before.is_none(),
+            is_unmanaged: delta.unmanaged && delta.after.is_none(),
+            shared_name: delta.names().pop().filter(|_| is_shared),
+            delta,
+        }
+    }
+
+    fn extend(&mut self, later: Delta) {
+        self.is_unmanaged = later.unmanaged && later.after.is_none();
+        self.delta.after = later.after;
+        self.delta.owners = later.owners;
+    }
+}
+
+/// The changes that take a zone back.
+#[derive(Debug)]
+pub struct RevertPlan {
+    /// The zone.
+    pub zone: ZoneName,
+    pub(crate) target: RevertTarget,
+    /// From the state now to the earlier one, in the order of their subjects.
+    pub deltas: Vec<Delta>,
+    /// Those that are no longer as the reverted entries left them.
+    pub(crate) conflicts: BTreeSet<DeltaSubject>,
+}
+
+impl RevertPlan {
+    /// Plans the revert of some deltas, which are in the order in which they were made. Pure.
+    pub(crate) fn new(
+        zone: &ZoneName,
+        target: RevertTarget,
+        recorded: Vec<Delta>,
+        current: Current<'_>,
+    ) -> Result<Self, SteeringError> {
+        let mut spans: BTreeMap<DeltaSubject, Span> = BTreeMap::new();
+        for delta in recorded {
+            match spans.entry(delta.subject.clone()) {
+                btree_map::Entry::Occupied(span) => span.into_mut().extend(delta),
+                btree_map::Entry::Vacant(place) => {
+                    place.insert(Span::new(delta));
+                }
+            }
+        }
+        // Adopted sets that have become a service are gone, and their records are the service's now. It must leave
+        // those at the provider in their stead. The same holds the other way round, and for taking records over again.
+        let passed_on = |is_unmanaged: fn(&Span) -> bool| -> BTreeSet<(DomainName, bool)> {
+            let gone = spans.values().filter(|it| is_unmanaged(it));
+            let gone = gone.filter(|it| it.delta.before.is_none() && it.delta.after.is_none());
+            gone.filter_map(|it| Some((it.shared_name.clone()?, !it.delta.is_of_service())))
+                .collect()
+        };
+        let to_leave = passed_on(|it| it.was_unmanaged && !it.is_unmanaged);
+        let to_take = passed_on(|it| it.is_unmanaged && !it.was_unmanaged);
+        let (mut deltas, mut conflicts) = (Vec::new(), BTreeSet::new());
+        for (subject, span) in spans {
+            let (now, is_of_service) = (current(&subject)?, span.delta.is_of_service());
+            let (then, left) = (span.delta.before, span.delta.after);
+            if now == then {
+                continue;
+            }
+            // A revert that takes records over again adds `adopt`, which is nobody's change.
+            if now.clone().map(DeltaState::adopting) != left.map(DeltaState::adopting) {
+                conflicts.insert(subject.clone());
+            }
+            let place = span.shared_name.map(|name| (name, is_of_service));
+            let is_in = |places: &BTreeSet<(DomainName, bool)>| {
+                place.as_ref().is_some_and(|it| places.contains(it))
+            };
+            let mut delta = Delta::new(subject, now, then);
+            if delta.after.is_none() {
+                delta.unmanaged = span.was_unmanaged || is_in(&to_leave);
+            } else if delta.before.is_none() {
+                delta.unmanaged = span.is_unmanaged || is_in(&to_take);
+                delta.owners = span.delta.owners;
+                if delta.unmanaged {
+                    delta.after = delta.after.map(DeltaState::adopting);
+                }
+            }
+            deltas.push(delta);
+        }
+        Ok(Self {
+            zone: zone.clone(),
+            target,
+            deltas,
+            conflicts,
+        })
+    }
+
+    /// How much it changes.
+    pub fn counts(&self) -> ChangeCounts {
+        let mut counts = ChangeCounts::default();
+        self.deltas.iter().for_each(|delta| counts.count(delta));
+        counts
+    }
+
+    /// The page of it that a query asks for.
+    pub fn preview(
+        &self,
+        query: &RevertQuery,
+        obstacle: Option<String>,
+    ) -> Result<RevertPreview, SteeringError> {
+        let those = |conflict: bool| {
+            let all = self.deltas.iter();
+            all.filter(move |it| self.conflicts.contains(&it.subject) == conflict)
+                .map(move |delta| (delta, conflict))
+        };
+        let page = those(true).chain(those(false));
+        let page = page.skip(query.offset.unwrap_or(0));
+        let changes = page
+            .take(checked_limit(query.limit)?)
+            .map(|(delta, conflict)| DeltaView {
+                conflict,
+                ..delta.into()
+            });
+        Ok(RevertPreview {
+            zone: self.zone.clone(),
+            entry: self.target.entry(),
+            as_of: self.target.time().map(rfc3339),
+            as_of_ms: self.target.time(),
+            preview: self.digest(),
+            counts: self.counts(),
+            conflicts: self.conflicts.len(),
+            obstacle,
+            changes: changes.collect(),
+        })
+    }
+
+    /// Checks that this is the plan that the request has seen, and that it may overwrite the conflicts.
+    pub fn check(&self, spec: &RevertSpec) -> Result<(), SteeringError> {
+        if spec.preview != self.digest() {
+            return Err(SteeringError::Precondition(format!(
+                "{} has changed since the preview, so nothing was reverted; look at a new preview",
+                self.zone
+            )));
+        }
+        if self.conflicts.is_empty() || spec.force {
+            return Ok(());
+        }
+        let named = self.conflicts.iter().take(NAMED).map(ToString::to_string);
+        let more = (self.conflicts.len() > NAMED).then(|| "…".to_owned());
+        let (count, named) = (self.conflicts.len(), Vec::from_iter(named.chain(more)));
+        Err(SteeringError::Conflict(format!(
+            "nothing was reverted, because of later changes ({count}): {}; use force to overwrite them",
+            named.join(", ")
+        )))
+    }
+
+    /// The deltas that are still to be made in this state of the store. A large revert goes on with them after it has
+    /// lost a race.
+    pub fn remaining(&self, state: &State) -> Result<Vec<&Delta>, SteeringError> {
+        let mut desired = DesiredState::new(state, &self.zone);
+        let mut remaining = Vec::new();
+        for delta in &self.deltas {
+            let now = desired.of(&delta.subject)?;
+            if now == delta.before {
+                remaining.push(delta);
+            } else if now != delta.after {
+                return Err(SteeringError::Precondition(format!(
+                    "{} has changed while the revert ran; the history shows what was reverted until then",
+                    delta.subject
+                )));
+            }
+        }
+        Ok(remaining)
+    }
+
+    fn digest(&self) -> String {
+        let mut digest = Sha256::new();
+        for delta in &self.deltas {
+            // Plain structs with string keys: serde_json cannot fail on them.
+            digest.update(serde_json::to_vec(delta).unwrap_or_default());
+            digest.update([u8::from(self.conflicts.contains(&delta.subject))]);
+        }
+        hex::encode(digest.finalize())
+    }
+}

@@ -1,0 +1,231 @@
+//! Adds the history of a change to the transactions that make it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use parking_lot::Mutex;
+use portolan_consensus::documents::encode;
+use portolan_consensus::{Author, Feature, Space, Txn, current_author};
+use portolan_dns::ZoneName;
+use portolan_steering_store::{SteeringError, SteeringStore, keys};
+use portolan_types::{Revision, now_ms};
+
+use crate::changes::bounds::Bounds;
+use crate::changes::delta::{ChangeCounts, Delta, DeltaSubject};
+use crate::changes::entry::{ChangeKind, Entry, Part, PartRange, Start, Via, new_key, part_key};
+use crate::changes::plan::{RevertPlan, RevertTarget};
+use crate::changes::transaction::deltas_of;
+
+/// The size from which a part takes no further delta. A page of a diff decodes one or two parts. Bytes.
+const PART_BYTES: usize = 64 << 10;
+
+/// The author of a write that no request has made.
+const DAEMON: &str = "portolan";
+
+/// Adds an entry to a change that is one transaction.
+pub fn record(store: &SteeringStore, txn: Txn) -> Txn {
+    Recorder::new(store).add(txn, true).0
+}
+
+/// Records all transactions of one request as one entry in each zone that they change.
+pub struct Recorder {
+    store: SteeringStore,
+    /// Decided once, so that no entry lacks its beginning.
+    is_enabled: bool,
+    author: Option<Author>,
+    kind: ChangeKind,
+    /// What is reverted, and what that takes over from the provider or leaves there.
+    revert: Option<(RevertTarget, BTreeSet<DeltaSubject>)>,
+    committed: Mutex<Committed>,
+}
+
+/// What the committed transactions have written.
+#[derive(Default)]
+struct Committed {
+    entries: BTreeMap<ZoneName, OpenEntry>,
+    first: Option<Revision>,
+}
+
+#[derive(Clone)]
+struct OpenEntry {
+    key: String,
+    entry: Entry,
+    /// The size of its parts. None if they are not kept.
+    bytes: Option<u64>,
+}
+
+impl Recorder {
+    /// For a change of some record sets or services.
+    pub fn new(store: &SteeringStore) -> Self {
+        Self {
+            store: store.clone(),
+            is_enabled: store.member.has_feature(Feature::ChangeHistory),
+            author: current_author(),
+            kind: ChangeKind::Edit,
+            revert: None,
+            committed: Mutex::default(),
+        }
+    }
+
+    /// For a new list of all record sets.
+    pub fn replacement(store: &SteeringStore) -> Self {
+        Self {
+            kind: ChangeKind::Replacement,
+            ..Self::new(store)
+        }
+    }
+
+    /// For the writes that carry out a plan.
+    pub fn revert(store: &SteeringStore, plan: &RevertPlan) -> Self {
+        let unmanaged = plan.deltas.iter().filter(|it| it.unmanaged);
+        let unmanaged = unmanaged.map(|it| it.subject.clone()).collect();
+        Self {
+            kind: ChangeKind::Revert,
+            revert: Some((plan.target, unmanaged)),
+            ..Self::new(store)
+        }
+    }
+
+    /// Commits a transaction together with its history. The entry counts as interrupted until one `is_last`.
+    pub async fn commit(&self, txn: Txn, is_last: bool) -> Result<Revision, SteeringError> {
+        let (txn, entries) = self.add(txn, is_last);
+        let revision = self.store.commit(txn).await?;
+        let mut committed = self.committed.lock();
+        if !entries.is_empty() {
+            committed.first.get_or_insert(revision);
+        }
+        committed.entries = entries;
+        Ok(revision)
+    }
+
+    /// The number of the entry. None if nothing has changed.
+    pub fn entry(&self) -> Option<u64> {
+        self.committed.lock().first.map(|revision| revision.0)
+    }
+
+    /// The transaction with its history, and the entries as they are once it is committed.
+    fn add(&self, mut txn: Txn, is_last: bool) -> (Txn, BTreeMap<ZoneName, OpenEntry>) {
+        let mut entries = self.committed.lock().entries.clone();
+        if !self.is_enabled {
+            return (txn, entries);
+        }
+        // Changes that were recorded one by one, and then joined into this transaction, become one entry.
+        txn.ops.retain(|op| {
+            let key = op.key_in(Space::Steering);
+            !key.is_some_and(|it| {
+                it.starts_with(keys::CHANGES) || it.starts_with(keys::CHANGE_PARTS)
+            })
+        });
+        let member = &self.store.member;
+        let stored = |key: &str| Some(member.peek(Space::Steering, key)?.value);
+        // In a full store, the history must not keep a delete from making room.
+        let room = match member.quota() {
+            quota if quota.is_reserve_spent() => 0,
+            quota => Bounds::of(quota.limit).entry_bytes,
+        };
+        let mut changed = BTreeSet::new();
+        for (zone, mut deltas) in deltas_of(&txn, &stored) {
+            if let Some((_, unmanaged)) = &self.revert {
+                for delta in &mut deltas {
+                    delta.unmanaged = unmanaged.contains(&delta.subject);
+                }
+            }
+            let has_service = deltas.iter().any(Delta::is_of_service);
+            let open = entries.entry(zone.clone());
+            let open = open.or_insert_with(|| self.open(&zone));
+            txn = open.add(txn, &zone, deltas, room);
+            open.entry.kind = self.kind_of(&open.entry, has_service);
+            changed.insert(zone);
+        }
+        for (zone, open) in &mut entries {
+            if is_last || changed.contains(zone) {
+                open.entry.complete = is_last;
+                txn = txn.put(Space::Steering, open.key.as_str(), encode(&open.entry));
+            }
+        }
+        (txn, entries)
+    }
+
+    fn open(&self, zone: &ZoneName) -> OpenEntry {
+        let (at_ms, author) = (now_ms(), self.author.as_ref());
+        let target = self.revert.as_ref().map(|(target, _)| *target);
+        let entry = Entry {
+            at_ms,
+            author: author.map_or(DAEMON, |it| &it.name).to_owned(),
+            kind: self.kind,
+            reverts: target.and_then(RevertTarget::entry),
+            reverts_to_ms: target.and_then(RevertTarget::time),
+            counts: ChangeCounts::default(),
+            complete: false,
+            parts: Vec::new(),
+        };
+        OpenEntry {
+            key: new_key(zone, at_ms),
+            entry,
+            bytes: Some(0),
+        }
+    }
+
+    fn kind_of(&self, entry: &Entry, has_service: bool) -> ChangeKind {
+        let counts = entry.counts;
+        let via = self.author.as_ref().and_then(|it| it.via);
+        match entry.kind {
+            ChangeKind::Revert | ChangeKind::Service => entry.kind,
+            _ if via == Some(Via::Import.as_str()) => ChangeKind::Import,
+            _ if via == Some(Via::Apply.as_str()) => ChangeKind::Apply,
+            _ if has_service => ChangeKind::Service,
+            _ if counts.adopted == counts.total => ChangeKind::Adoption,
+            _ if counts.released == counts.total => ChangeKind::Release,
+            _ => self.kind,
+        }
+    }
+}
+
+impl OpenEntry {
+    /// Adds parts. If all of them would take more than `room` bytes, none is kept.
+    fn add(&mut self, mut txn: Txn, zone: &ZoneName, deltas: Vec<Delta>, room: u64) -> Txn {
+        let earlier = self.entry.parts.len();
+        let mut texts = Vec::new();
+        for part in in_parts(deltas) {
+            for delta in &part.deltas {
+                self.entry.counts.count(delta);
+            }
+            self.entry.parts.push(PartRange::of(zone, &part.deltas));
+            texts.extend(self.bytes.map(|_| encode(&part)));
+        }
+        let Some(before) = self.bytes else { return txn };
+        let after = before + texts.iter().map(|it| it.len() as u64).sum::<u64>();
+        self.bytes = (after <= room).then_some(after);
+        if self.bytes.is_some() {
+            for (index, text) in (earlier..).zip(texts) {
+                txn = txn.put(Space::Steering, part_key(&self.key, index), text);
+            }
+            return txn;
+        }
+        for index in 0..earlier {
+            txn = txn.delete(Space::Steering, part_key(&self.key, index));
+        }
+        let at_ms = self.entry.at_ms;
+        let start = encode(&Start { at_ms });
+        txn.put(Space::Steering, keys::change_start(zone), start)
+    }
+}
+
+fn in_parts(deltas: Vec<Delta>) -> Vec<Part> {
+    let mut parts: Vec<Part> = Vec::new();
+    let mut bytes = 0;
+    for delta in deltas {
+        let size = delta.bytes();
+        match parts.last_mut() {
+            Some(part) if bytes + size <= PART_BYTES => {
+                part.deltas.push(delta);
+                bytes += size;
+            }
+            _ => {
+                let deltas = vec![delta];
+                parts.push(Part { deltas });
+                bytes = size;
+            }
+        }
+    }
+    parts
+}

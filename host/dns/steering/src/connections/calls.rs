@@ -1,0 +1,262 @@
+//! Calls of a provider, at the rate of its queue and with the priority of the caller's ticket, within a deadline, with metrics.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use portolan_dns::{
+    BindingName, Caps, Change, DnsProvider, DomainName, Line, LineMap, Observation, Outcome,
+    PerItem, ProviderError, RecordPage, RecordSet, ZoneName, ZonePage, observe, observe_names,
+};
+use portolan_sandbox::quota::{Priority, QuotaAccount};
+use portolan_steering_store::{Scope, SteeringError};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::binding_watch::BindingWatch;
+use super::leaders_quota;
+use super::queue::BindingQueue;
+use super::ticket::Ticket;
+use crate::connections::meter::CallMeter;
+
+/// How long a plan waits for its share of the quota.
+const PLAN_WAITS: Duration = Duration::from_secs(60);
+/// How long a routine write may go on while a failover waits for its zone.
+const GRACE: Duration = Duration::from_millis(500);
+
+/// Wraps the provider of a binding.
+pub struct ProviderCalls {
+    /// The provider itself. Its calls are neither paced nor measured.
+    pub provider: Arc<dyn DnsProvider>,
+    /// The name of the binding.
+    pub binding: BindingName,
+    /// Where the calls of the binding wait.
+    pub queue: Arc<BindingQueue>,
+    pub(crate) meter: Arc<CallMeter>,
+    /// The revision of the binding that the provider is connected for.
+    pub watch: BindingWatch,
+    /// After this many pages, reading a zone is given up.
+    pub max_pages: usize,
+    /// How long one read may take, with all its pages.
+    pub deadline: Duration,
+}
+
+impl ProviderCalls {
+    /// The error of a failed call, with the binding and the name of the call.
+    pub fn failed(&self, call: &'static str, error: ProviderError) -> SteeringError {
+        SteeringError::Provider {
+            binding: self.binding.clone(),
+            call,
+            error,
+        }
+    }
+
+    /// Reads a zone, or some of its names.
+    pub async fn observe(
+        &self,
+        zone: &ZoneName,
+        scope: &Scope,
+    ) -> Result<Observation, ProviderError> {
+        let pages = self.max_pages;
+        match scope {
+            Scope::Zone => self.in_time(observe(self, zone, None, pages)).await,
+            Scope::Names(names) => self.in_time(observe_names(self, zone, names, pages)).await,
+        }
+    }
+
+    /// Ends a read at its deadline. The sandbox limits each page, but not how long their number keeps us.
+    /// The time that a round waits for the quota does not count.
+    pub async fn in_time<T>(
+        &self,
+        read: impl Future<Output = Result<T, ProviderError>>,
+    ) -> Result<T, ProviderError> {
+        let (ticket, mut read) = (Ticket::current(), pin!(read));
+        let (mut left, mut paced) = (self.deadline, ticket.paced());
+        while !left.is_zero() {
+            if let Ok(result) = timeout(left, &mut read).await {
+                return result;
+            }
+            let before = std::mem::replace(&mut paced, ticket.paced());
+            left = paced.saturating_sub(before);
+        }
+        Err(ProviderError::Transient(self.overdue()))
+    }
+
+    fn overdue(&self) -> String {
+        format!("not done within {:?} (`steering.read_ms`)", self.deadline)
+    }
+
+    /// How many changes go into one write.
+    pub fn batch(&self, caps: &Caps) -> usize {
+        let priority = Ticket::current().priority;
+        self.queue.pacer.batch(priority, caps.changes_per_call) as usize
+    }
+
+    /// Waits until the quota has room for a write of this many changes. That can take long, so it comes before the
+    /// last look at whether the write is still allowed.
+    pub async fn wait_to_write(&self, changes: usize) -> Result<(), ProviderError> {
+        let ticket = Ticket::current();
+        let requests = u32::try_from(changes).unwrap_or(u32::MAX);
+        *ticket.next_write.lock() = Some(self.share(&ticket, requests).await?);
+        Ok(())
+    }
+
+    /// Waits until the ticket's share of the quota has room for this many requests.
+    async fn share(
+        &self,
+        ticket: &Ticket,
+        requests: u32,
+    ) -> Result<Arc<QuotaAccount>, ProviderError> {
+        let pacer = &self.queue.pacer;
+        if ticket.priority != Priority::Plan {
+            let admitted = ticket.pace(pacer.admit(ticket.priority, requests)).await;
+            return admitted.ok_or_else(|| ProviderError::Transient(ticket.give_way()));
+        }
+        let leader = leaders_quota::wait(&self.watch.member, &self.binding, &pacer.quotas);
+        let admitted = timeout(
+            PLAN_WAITS,
+            pacer.admit_after(Priority::Plan, requests, leader),
+        );
+        admitted.await.map_err(|_| ProviderError::Throttled {
+            message: "what is left of the provider's quota is kept for failovers; try again later"
+                .to_owned(),
+            retry_after: None,
+        })
+    }
+
+    async fn paced<T>(
+        &self,
+        call: &'static str,
+        answer: impl Future<Output = Result<T, ProviderError>>,
+    ) -> Result<T, ProviderError> {
+        let ticket = Ticket::current();
+        let account = self.share(&ticket, 1).await?;
+        self.in_turn(call, &ticket, account, answer).await
+    }
+
+    /// Makes a call in its turn. A failover in the same zone cuts it off.
+    async fn in_turn<T>(
+        &self,
+        call: &'static str,
+        ticket: &Ticket,
+        account: Arc<QuotaAccount>,
+        answer: impl Future<Output = Result<T, ProviderError>>,
+    ) -> Result<T, ProviderError> {
+        tokio::select! {
+            biased;
+            () = ticket.interrupted(), if self.is_remote() => {
+                return Err(ProviderError::Transient(ticket.give_way()));
+            }
+            turn = self.queue.turn_for(ticket.priority) => turn?,
+        }
+        let cut_off = async {
+            ticket.interrupted().await;
+            if call == "apply" {
+                sleep(GRACE).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = self.measured(call, account.scope(answer)) => answer,
+            () = cut_off, if self.is_remote() => Err(ProviderError::UnknownOutcome(ticket.give_way())),
+        }
+    }
+
+    /// Makes a call of a failover that has already waited for its turn.
+    pub async fn at_once<T>(
+        &self,
+        call: &'static str,
+        answer: impl Future<Output = Result<T, ProviderError>>,
+    ) -> Result<T, ProviderError> {
+        let account = self.queue.pacer.quotas.account(Priority::Failover, 0);
+        self.measured(call, account.scope(answer)).await
+    }
+
+    async fn measured<T>(
+        &self,
+        call: &'static str,
+        answer: impl Future<Output = Result<T, ProviderError>>,
+    ) -> Result<T, ProviderError> {
+        let began = Instant::now();
+        let answer = answer.await;
+        if let Err(error) = &answer {
+            self.queue.heed(error);
+        }
+        let outcome = answer.as_ref().err().map_or("ok", ProviderError::kind);
+        self.meter
+            .called(&self.binding, call, outcome, began.elapsed());
+        answer
+    }
+}
+
+#[async_trait]
+impl DnsProvider for ProviderCalls {
+    fn line_map(&self) -> LineMap {
+        self.provider.line_map()
+    }
+
+    fn is_remote(&self) -> bool {
+        self.provider.is_remote()
+    }
+
+    async fn describe(&self) -> Result<Caps, ProviderError> {
+        // This does not call the provider's service, so the rate does not apply.
+        self.provider.describe().await
+    }
+
+    async fn validate(&self) -> Result<(), ProviderError> {
+        self.provider.validate().await
+    }
+
+    async fn zones(&self, cursor: Option<&str>) -> Result<ZonePage, ProviderError> {
+        self.paced("zones", self.provider.zones(cursor)).await
+    }
+
+    async fn lines(&self, zone: &ZoneName) -> Result<Vec<Line>, ProviderError> {
+        self.paced("lines", self.provider.lines(zone)).await
+    }
+
+    async fn read(
+        &self,
+        zone: &ZoneName,
+        name: Option<&DomainName>,
+        cursor: Option<&str>,
+    ) -> Result<RecordPage, ProviderError> {
+        self.paced("read", self.provider.read(zone, name, cursor))
+            .await
+    }
+
+    async fn normalize(
+        &self,
+        zone: &ZoneName,
+        desired: &[RecordSet],
+    ) -> Result<PerItem<RecordSet>, ProviderError> {
+        // It seldom sends a request, so it does not wait for the quota.
+        let ticket = Ticket::current();
+        let account = self.queue.pacer.quotas.account(ticket.priority, 0);
+        let normalized = self.provider.normalize(zone, desired);
+        self.in_turn("normalize", &ticket, account, normalized)
+            .await
+    }
+
+    async fn apply(
+        &self,
+        zone: &ZoneName,
+        changes: &[Change],
+    ) -> Result<PerItem<Outcome>, ProviderError> {
+        // A provider of single records first reads the zone, page by page.
+        let bounded = async {
+            let applying = timeout(self.deadline, self.provider.apply(zone, changes));
+            let reason = match self.watch.unless_changed(applying).await {
+                Some(Ok(results)) => return results,
+                Some(Err(_)) => self.overdue(),
+                None => "the provider was changed or deleted meanwhile".to_owned(),
+            };
+            Err(ProviderError::UnknownOutcome(reason))
+        };
+        let (ticket, quotas) = (Ticket::current(), &self.queue.pacer.quotas);
+        let account = ticket.next_write.lock().take();
+        let account = account.unwrap_or_else(|| quotas.account(ticket.priority, 0));
+        self.in_turn("apply", &ticket, account, bounded).await
+    }
+}

@@ -1,0 +1,207 @@
+//! Runs of the conformance suite through a binding. They are the leader's, which paces all calls of a binding, and they
+//! go on to their end without the client that has started them.
+
+mod paced;
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use portolan_consensus::Consistency::Linearizable;
+use portolan_consensus::documents::Stored;
+use portolan_dns::suite::{Place, run_live};
+use portolan_dns::{BindingName, ZoneName};
+use portolan_sandbox::quota::Priority;
+use portolan_steering_store::{Binding, SteeringError};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use self::paced::Paced;
+use crate::connections::{Connections, Ticket};
+
+const TOPIC: &str = "steering/provider-test";
+const ANSWER_WITHIN: Duration = Duration::from_secs(20);
+/// How long the result of a run can be fetched.
+const KEPT_FOR: Duration = Duration::from_secs(3_600);
+
+/// A run of the conformance suite through a provider.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ProviderTest {
+    /// The plugin of the provider.
+    pub plugin: String,
+    /// The zone. The suite writes at the names `suite-…` below `portolan-test` in it.
+    pub zone: ZoneName,
+    /// How many calls it has made so far.
+    pub calls: u32,
+    /// Whether the provider has passed; null while the suite runs.
+    pub passed: Option<bool>,
+    /// The step at which it has failed, and why.
+    pub failure: Option<String>,
+    /// Contents that the provider says it cannot hold, which it may.
+    pub refused: Vec<String>,
+    /// At the end, the account and all HTTP exchanges without secrets, as `portolan plugin test --replay` reads them.
+    /// Null if there were none, or more than 8 MiB.
+    pub recording: Option<Value>,
+}
+
+/// What is asked of the leader.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Order {
+    /// Begin a run in this zone, unless one is under way.
+    Start(ZoneName),
+    /// Only tell of the last run.
+    Tell,
+    /// Have the run delete its records, and end.
+    Stop,
+}
+
+struct Run {
+    view: Mutex<(ProviderTest, Option<Instant>)>,
+    calls: AtomicU32,
+    is_stopped: AtomicBool,
+}
+
+impl Run {
+    fn ended_at(&self) -> Option<Instant> {
+        self.view.lock().1
+    }
+
+    fn view(&self) -> ProviderTest {
+        ProviderTest {
+            calls: self.calls.load(Relaxed),
+            ..self.view.lock().0.clone()
+        }
+    }
+}
+
+/// The last run of each binding.
+#[derive(Default)]
+pub(crate) struct Runs(Mutex<HashMap<BindingName, Arc<Run>>>);
+
+impl Runs {
+    pub(crate) fn stop_all(&self) {
+        for run in self.0.lock().values() {
+            run.is_stopped.store(true, Relaxed);
+        }
+    }
+}
+
+type Answer = Result<Option<ProviderTest>, String>;
+
+/// Lets this member answer the others.
+pub fn answer(connections: &Arc<Connections>) {
+    let weak = Arc::downgrade(connections);
+    connections.store.member.on_ask(TOPIC, move |question| {
+        let asked = serde_json::from_slice::<(BindingName, Order)>(&question).ok();
+        let asked = weak.upgrade().zip(asked);
+        async move {
+            let Some((connections, (name, order))) = asked else {
+                return Vec::new();
+            };
+            let answer = connections.carry_out(&name, order).await;
+            let answer: Answer = answer.map_err(|error| error.to_string());
+            serde_json::to_vec(&answer).unwrap_or_default()
+        }
+    });
+}
+
+impl Connections {
+    /// Has the leader carry out an order. Returns the last run of the binding that it knows.
+    pub async fn test(
+        &self,
+        name: &BindingName,
+        order: Order,
+    ) -> Result<Option<ProviderTest>, SteeringError> {
+        let member = &self.store.member;
+        let leader = member.leadership().borrow().leader;
+        let Some(leader) = leader.filter(|it| *it != member.id()) else {
+            return self.carry_out(name, order).await;
+        };
+        // Plain data: serde_json cannot fail on it.
+        let question = serde_json::to_vec(&(name, order)).unwrap_or_default();
+        let answer: Answer = match member.ask(leader, TOPIC, question, ANSWER_WITHIN).await {
+            Ok(answer) => serde_json::from_slice(&answer).unwrap_or_else(|it| Err(it.to_string())),
+            Err(error) => Err(error.to_string()),
+        };
+        answer.map_err(SteeringError::Unavailable)
+    }
+
+    async fn carry_out(
+        &self,
+        name: &BindingName,
+        order: Order,
+    ) -> Result<Option<ProviderTest>, SteeringError> {
+        let stored = self.store.load_binding(name, Linearizable).await?;
+        let mut runs = self.tests.0.lock();
+        runs.retain(|_, run| run.ended_at().is_none_or(|it| it.elapsed() < KEPT_FOR));
+        let under_way = runs.get(name).filter(|it| it.ended_at().is_none());
+        match (order, under_way, stored) {
+            (Order::Stop, Some(run), _) => run.is_stopped.store(true, Relaxed),
+            (Order::Start(zone), None, Some(stored)) => {
+                runs.insert(name.clone(), self.start(name, &stored, zone)?);
+            }
+            _ => {}
+        }
+        Ok(runs.get(name).map(|it| it.view()))
+    }
+
+    fn start(
+        &self,
+        name: &BindingName,
+        stored: &Stored<Binding>,
+        zone: ZoneName,
+    ) -> Result<Arc<Run>, SteeringError> {
+        // Sets the pace of the binding's queue.
+        self.connect(name, stored)?;
+        let unsealed = self.store.unseal(name, &stored.document)?;
+        let rotating = stored.document.access.rotating_credentials.iter();
+        let rotating = rotating.flat_map(|it| it.fields.keys());
+        let mut recording = json!({
+            "settings": unsealed.settings,
+            "hosts": unsealed.hosts,
+            "credentials": BTreeSet::from_iter(unsealed.credentials.keys().chain(rotating)),
+            "zone_in_use": zone,
+        });
+        let (provider, recorded) = self.providers.connect_recorded(unsealed)?;
+        let provider = self.calls(name, stored, provider);
+        let view = ProviderTest {
+            plugin: stored.document.plugin.clone(),
+            zone: zone.clone(),
+            calls: 0,
+            passed: None,
+            failure: None,
+            refused: Vec::new(),
+            recording: None,
+        };
+        let run = Arc::new(Run {
+            view: Mutex::new((view, None)),
+            calls: AtomicU32::new(0),
+            is_stopped: AtomicBool::new(false),
+        });
+        let running = Arc::clone(&run);
+        let work = async move {
+            let provider = Paced(&provider, &running.calls);
+            let is_stopped = || running.is_stopped.load(Relaxed);
+            let result = run_live(&provider, &zone, Place::Subtree, &is_stopped).await;
+            let recording = recorded().map(|exchanges| {
+                recording["exchanges"] = exchanges;
+                recording
+            });
+            let (view, ended_at) = &mut *running.view.lock();
+            (view.passed, view.recording) = (Some(result.is_ok()), recording);
+            *ended_at = Some(Instant::now());
+            match result {
+                Ok(report) => view.refused = report.refused,
+                Err(broken) => view.failure = Some(broken.to_string()),
+            }
+        };
+        // Unlike a plan, a change waits for its share of the quota as long as that takes.
+        tokio::spawn(Ticket::new(Priority::Change, BTreeSet::new()).scope(work));
+        Ok(run)
+    }
+}

@@ -1,0 +1,136 @@
+//! Downloads a file. No error has any part of its URL but the host, or any of its content: a server may repeat the
+//! URL in its answer.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ipnet::IpNet;
+use portolan_networks::{MAX_FILE_BYTES, PackedNetworks, ReadOptions};
+use portolan_outbound::{Outbound, Reach, SetupError, why};
+use reqwest::Response;
+use reqwest::header::LOCATION;
+use serde::{Deserialize, Serialize};
+use url::Url;
+
+const MAX_REDIRECTS: usize = 5;
+
+/// How the leader downloads line data.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct DownloadOptions {
+    /// The time limit for one download. Milliseconds.
+    pub timeout_ms: u64,
+    /// A PEM file of certificates to trust in addition to the operating system's.
+    pub extra_ca_file: Option<PathBuf>,
+    /// The private networks that sources with `allow_private` may reach. All if there is no list.
+    pub private_networks: Option<Vec<IpNet>>,
+}
+
+impl Default for DownloadOptions {
+    fn default() -> Self {
+        Self {
+            timeout_ms: 300_000,
+            extra_ca_file: None,
+            private_networks: None,
+        }
+    }
+}
+
+/// Downloads line data from the addresses that this member may reach.
+pub struct Downloader {
+    outbound: Outbound,
+    timeout: Duration,
+    private_networks: Option<Arc<[IpNet]>>,
+}
+
+impl Downloader {
+    /// Checks the options, and reads the certificates.
+    pub fn new(options: DownloadOptions) -> Result<Self, SetupError> {
+        if options.timeout_ms == 0 {
+            return Err(SetupError::option(
+                "downloads.timeout_ms",
+                "is 0; write 1 or more",
+            ));
+        }
+        Ok(Self {
+            outbound: Outbound::new(options.extra_ca_file.as_deref())?,
+            timeout: Duration::from_millis(options.timeout_ms),
+            private_networks: options.private_networks.map(Into::into),
+        })
+    }
+
+    /// The networks in the file at a URL.
+    pub(crate) async fn networks(
+        &self,
+        url: Url,
+        allow_private: bool,
+        options: ReadOptions,
+    ) -> Result<PackedNetworks, String> {
+        let file = async { self.body(self.get(url, allow_private).await?).await };
+        let overdue = |_| {
+            format!(
+                "not done within {:?} (`downloads.timeout_ms`)",
+                self.timeout
+            )
+        };
+        let file = tokio::time::timeout(self.timeout, file)
+            .await
+            .map_err(overdue)??;
+        let read = crate::line_data::reader::read(options, file).await;
+        let read = read.map_err(|_| "the file cannot be read".to_owned())?;
+        read.map_err(|error| match error.row() {
+            Some(row) => format!(
+                "line {row} of the file is wrong; `portolan dns line import --dry-run` on a copy says why"
+            ),
+            None => error.to_string(),
+        })
+    }
+
+    /// Follows redirects, by which most publishers hand out their files. Each target is checked like the first.
+    async fn get(&self, mut url: Url, allow_private: bool) -> Result<Response, String> {
+        let reach = Reach {
+            family: None,
+            private: allow_private,
+            networks: self.private_networks.clone(),
+        };
+        let client = self.outbound.client(reach.clone(), self.timeout);
+        let client = client.map_err(|error| error.to_string())?;
+        for _ in 0..=MAX_REDIRECTS {
+            reach.admit_url(&url).map_err(|error| error.to_string())?;
+            let response = client.get(url.clone()).send().await;
+            let response = response.map_err(|error| why(error, self.timeout))?;
+            let status = response.status();
+            if status == reqwest::StatusCode::OK {
+                return Ok(response);
+            }
+            let target = response
+                .headers()
+                .get(LOCATION)
+                .filter(|_| status.is_redirection());
+            let Some(target) = target.and_then(|it| url.join(it.to_str().ok()?).ok()) else {
+                return Err(format!("the server answers {status}"));
+            };
+            if target.scheme() != "https" && target.scheme() != url.scheme() {
+                return Err("it redirects to a URL without https".to_owned());
+            }
+            url = target;
+        }
+        Err(format!("it redirects more than {MAX_REDIRECTS} times"))
+    }
+
+    async fn body(&self, mut response: Response) -> Result<Vec<u8>, String> {
+        let mut file = Vec::new();
+        while let Some(chunk) = response
+            .chunk()
+            .await
+            .map_err(|error| why(error, self.timeout))?
+        {
+            if file.len() + chunk.len() > MAX_FILE_BYTES {
+                return Err(format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20));
+            }
+            file.extend_from_slice(&chunk);
+        }
+        Ok(file)
+    }
+}

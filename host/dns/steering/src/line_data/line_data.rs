@@ -1,0 +1,333 @@
+//! The line sources of the group, as operators change and see them.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use portolan_consensus::{ClusterKey, Consistency, Member, Worker};
+use portolan_networks::{LineMatch, LineTable};
+use portolan_types::{Revision, Trouble, now_ms};
+use serde_json::Value;
+use tokio::sync::{Mutex, watch};
+use tokio_util::sync::CancellationToken;
+use url::Url;
+
+use crate::line_data::current::Current;
+use crate::line_data::download::Downloader;
+use crate::line_data::error::LineDataError;
+use crate::line_data::schedule::sweep_regularly;
+use crate::line_data::source::{SOURCES, SPACE, Source, Subscription, Version, context};
+use crate::line_data::spec::{
+    DAY_MS, LineImport, LineSourceSpec, check_name, parse_url, read_options, shown_url,
+};
+use crate::line_data::store::change;
+use crate::line_data::view::LineSourceView;
+
+/// The imported line data on this member.
+pub struct LineData {
+    pub(crate) member: Member,
+    pub(crate) current: watch::Sender<Arc<Current>>,
+    /// That of `current`. It changes less often.
+    table: watch::Sender<Arc<LineTable>>,
+    /// Merging takes time and memory, so one task does it and the others wait for its result.
+    refreshing: Mutex<()>,
+}
+
+impl LineData {
+    /// It is empty until [`Self::load`] or [`Self::run`].
+    pub fn new(member: Member) -> Arc<Self> {
+        let current = Current::default();
+        Arc::new(Self {
+            member,
+            table: watch::Sender::new(Arc::clone(&current.merged.table)),
+            current: watch::Sender::new(Arc::new(current)),
+            refreshing: Mutex::default(),
+        })
+    }
+
+    /// Reads this member's copy of the store, so that its first answers are on the right lines.
+    pub async fn load(&self) {
+        // It fails only during shutdown.
+        if let Err(error) = self.refresh(Consistency::Stale).await {
+            tracing::debug!(%error, "line data cannot be read");
+        }
+    }
+
+    /// Follows the store until `shutdown`, and downloads sources while this member leads.
+    pub async fn run(self: Arc<Self>, downloader: Downloader, shutdown: CancellationToken) {
+        let (this, downloader) = (&*self, &downloader);
+        let follow = async {
+            let mut changes = this.member.watch(SPACE, SOURCES, Revision::LATEST);
+            loop {
+                this.load().await;
+                changes.changed().await;
+            }
+        };
+        let lead = |term: CancellationToken, worker: Worker| async move {
+            tokio::select! {
+                () = term.cancelled() => {}
+                () = this.download_when_due(downloader, &worker) => {}
+                () = sweep_regularly(&this.member) => {}
+            }
+        };
+        tokio::select! {
+            () = follow => {}
+            () = this.member.while_leading("line-data", shutdown, lead) => {}
+        }
+    }
+
+    /// The line of every address, now and after each change.
+    pub fn table(&self) -> watch::Receiver<Arc<LineTable>> {
+        self.table.subscribe()
+    }
+
+    /// Downloads that fail or are held, and sources that cannot be read.
+    pub fn troubles(&self) -> Vec<Trouble> {
+        self.current().troubles()
+    }
+
+    /// The networks that have an address, as this member knows them. The first decides.
+    pub async fn matches(&self, address: IpAddr) -> Result<Vec<LineMatch>, LineDataError> {
+        let current = self.refresh(Consistency::Stale).await?;
+        compute(move || current.merged.matches(address)).await
+    }
+
+    /// All sources, in the order in which they count.
+    pub async fn list(&self) -> Result<Vec<LineSourceView>, LineDataError> {
+        let current = self.refresh(Consistency::Linearizable).await?;
+        let mut views =
+            Vec::from_iter(current.sources.keys().filter_map(|name| current.view(name)));
+        views.sort_by_key(|view| view.status.priority.unwrap_or(u32::MAX));
+        Ok(views)
+    }
+
+    /// One source.
+    pub async fn get(&self, name: &str) -> Result<LineSourceView, LineDataError> {
+        let view = self.refresh(Consistency::Linearizable).await?.view(name);
+        view.ok_or_else(|| LineDataError::NotFound(name.to_owned()))
+    }
+
+    /// Creates a source or replaces its settings. Its networks stay in force until there are new ones.
+    pub async fn put(
+        &self,
+        name: &str,
+        body: Value,
+        expected: Option<Revision>,
+    ) -> Result<LineSourceView, LineDataError> {
+        self.set(name, body, expected).await?;
+        self.get(name).await
+    }
+
+    /// As [`Self::put`], without the answer. A draft of the store must use this: a view would put its networks in force.
+    pub async fn set(
+        &self,
+        name: &str,
+        body: Value,
+        expected: Option<Revision>,
+    ) -> Result<(), LineDataError> {
+        check_name(name)?;
+        let spec = LineSourceSpec::parse(body)?;
+        let decide = |old: Option<Source>, actual: Revision| {
+            check_revision(expected, actual)?;
+            let mut source = old.unwrap_or_default();
+            let subscription = self.subscription(name, &spec, source.subscription.as_ref())?;
+            if subscription != source.subscription {
+                (source.held, source.attempt, source.is_due) = (None, None, subscription.is_some());
+            }
+            (source.priority, source.subscription) = (spec.priority, subscription);
+            Ok(Some(source))
+        };
+        change(&self.member, name, None, decide).await
+    }
+
+    /// Replaces the networks of a source, which need not exist, with those of a file.
+    pub async fn import(
+        &self,
+        name: &str,
+        file: Vec<u8>,
+        import: &LineImport,
+    ) -> Result<LineSourceView, LineDataError> {
+        check_name(name)?;
+        let options = read_options(import.line.as_ref(), import.invert)?;
+        let networks = crate::line_data::reader::read(options, file)
+            .await
+            .map_err(abnormal)?;
+        let networks = networks.map_err(|error| LineDataError::invalid("body", error))?;
+        let version = Version::of(&networks, now_ms());
+        if version.count() == 0 {
+            return Err(LineDataError::invalid("body", "the file has no networks"));
+        }
+        let decide = |old: Option<Source>, _: Revision| {
+            let mut source = old.unwrap_or_default();
+            if let Some(doubt) = source.doubt(&version).filter(|_| !import.force) {
+                return Err(LineDataError::Conflict(format!(
+                    "the file may be cut short: {doubt}; if that is meant, add `--force` (`?force=true`)"
+                )));
+            }
+            source.priority = import.priority.or(source.priority);
+            source.switch_to(version.clone());
+            Ok(Some(source))
+        };
+        change(&self.member, name, Some((&version, &networks)), decide).await?;
+        tracing::info!(
+            source = name,
+            networks = version.count(),
+            "line data imported"
+        );
+        self.get(name).await
+    }
+
+    /// Has the leader download a source now.
+    pub async fn request_download(&self, name: &str) -> Result<LineSourceView, LineDataError> {
+        let request = |source: &mut Source| {
+            source.is_due = true;
+            source.subscription.is_some()
+        };
+        self.edit(name, request, "has no URL").await
+    }
+
+    /// Puts a held download in force.
+    pub async fn accept(&self, name: &str) -> Result<LineSourceView, LineDataError> {
+        let accept =
+            |source: &mut Source| source.held.take().map(|it| source.switch_to(it)).is_some();
+        self.edit(name, accept, "has no download that is held")
+            .await
+    }
+
+    /// Drops a held download. The next one is judged like any other.
+    pub async fn discard(&self, name: &str) -> Result<LineSourceView, LineDataError> {
+        let discard = |source: &mut Source| source.held.take().is_some();
+        self.edit(name, discard, "has no download that is held")
+            .await
+    }
+
+    /// Deletes a source with its networks.
+    pub async fn delete(
+        &self,
+        name: &str,
+        expected: Option<Revision>,
+    ) -> Result<(), LineDataError> {
+        let decide = |old: Option<Source>, actual: Revision| {
+            old.ok_or_else(|| LineDataError::NotFound(name.to_owned()))?;
+            check_revision(expected, actual).map(|()| None)
+        };
+        change(&self.member, name, None, decide).await
+    }
+
+    /// Changes a source that exists. `edit` returns whether it can; `lack` says why not.
+    async fn edit(
+        &self,
+        name: &str,
+        edit: impl Fn(&mut Source) -> bool + Sync,
+        lack: &str,
+    ) -> Result<LineSourceView, LineDataError> {
+        let decide = |old: Option<Source>, _: Revision| {
+            let mut source = old.ok_or_else(|| LineDataError::NotFound(name.to_owned()))?;
+            match edit(&mut source) {
+                true => Ok(Some(source)),
+                false => Err(LineDataError::Conflict(format!(
+                    "the line source {name} {lack}"
+                ))),
+            }
+        };
+        change(&self.member, name, None, decide).await?;
+        self.get(name).await
+    }
+
+    pub(crate) fn current(&self) -> Arc<Current> {
+        Arc::clone(&self.current.borrow())
+    }
+
+    /// Catches up with the store.
+    pub(crate) async fn refresh(
+        &self,
+        consistency: Consistency,
+    ) -> Result<Arc<Current>, LineDataError> {
+        let state = self.member.state(consistency).await?;
+        let _alone = self.refreshing.lock().await;
+        let known = self.current();
+        if known.revision >= state.revision() {
+            return Ok(known);
+        }
+        let next = Arc::new(compute(move || known.next(&state)).await?);
+        self.table.send_if_modified(|table| {
+            let before = std::mem::replace(table, Arc::clone(&next.merged.table));
+            !Arc::ptr_eq(&before, table)
+        });
+        self.current.send_replace(Arc::clone(&next));
+        Ok(next)
+    }
+
+    /// What a request says about downloads. The same URL keeps its sealed text, so the result shows whether anything
+    /// has changed.
+    fn subscription(
+        &self,
+        name: &str,
+        spec: &LineSourceSpec,
+        old: Option<&Subscription>,
+    ) -> Result<Option<Subscription>, LineDataError> {
+        let Some(text) = &spec.url else {
+            return Ok(None);
+        };
+        let url = parse_url(text)?;
+        let is_same = |old: &&Subscription| {
+            *text == shown_url(&old.origin) || self.unseal(name, old).is_ok_and(|it| it == url)
+        };
+        let sealed = match old.filter(is_same) {
+            Some(old) => old.sealed.clone(),
+            None if url.path() == "/set" && url.query().is_none() => {
+                return Err(LineDataError::invalid(
+                    "url",
+                    "is masked; give the whole URL",
+                ));
+            }
+            None => BASE64.encode(self.key()?.seal(&context(name), url.as_str().as_bytes())),
+        };
+        Ok(Some(Subscription {
+            sealed,
+            origin: url.origin().ascii_serialization(),
+            interval_ms: spec.interval_ms.unwrap_or(DAY_MS),
+            allow_private: spec.allow_private,
+            line: spec.line.clone(),
+            invert: spec.invert,
+        }))
+    }
+
+    pub(crate) fn unseal(
+        &self,
+        name: &str,
+        subscription: &Subscription,
+    ) -> Result<Url, LineDataError> {
+        let sealed = BASE64.decode(&subscription.sealed).unwrap_or_default();
+        let plain = self.key()?.open(&context(name), &sealed).ok();
+        let url = plain.and_then(|plain| Url::parse(str::from_utf8(&plain).ok()?).ok());
+        let lost = "the URL was not sealed with this group's key; give it again";
+        url.ok_or_else(|| LineDataError::Conflict(lost.to_owned()))
+    }
+
+    fn key(&self) -> Result<ClusterKey, LineDataError> {
+        self.member.cluster_key().ok_or(LineDataError::Unavailable(
+            "this member has not been given the cluster key yet, which seals URLs; ask another member",
+        ))
+    }
+}
+
+fn check_revision(expected: Option<Revision>, actual: Revision) -> Result<(), LineDataError> {
+    match expected {
+        Some(expected) if expected != actual => Err(LineDataError::Changed { expected, actual }),
+        _ => Ok(()),
+    }
+}
+
+/// Runs work that may take a second on a thread that may block.
+async fn compute<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, LineDataError> {
+    let result = tokio::task::spawn_blocking(work).await;
+    result.map_err(abnormal)
+}
+
+fn abnormal(_: tokio::task::JoinError) -> LineDataError {
+    LineDataError::Unavailable("the work on line data has ended abnormally")
+}

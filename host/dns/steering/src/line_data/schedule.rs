@@ -1,0 +1,149 @@
+//! The leader's work: it downloads the sources that are due, and deletes the chunks of imports that broke off.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use portolan_consensus::{Consistency, Member, Txn, Worker};
+use portolan_networks::ReadOptions;
+use portolan_types::{Revision, now_ms};
+use tokio::time::{sleep, timeout};
+
+use crate::line_data::current::Current;
+use crate::line_data::download::Downloader;
+use crate::line_data::error::LineDataError;
+use crate::line_data::line_data::LineData;
+use crate::line_data::source::{CHUNKS, SPACE, Source, Subscription, Version};
+use crate::line_data::store::{Upload, change};
+
+/// How often the leader looks at the clock, and how long it waits after the store has failed.
+const LOOK: Duration = Duration::from_secs(5);
+/// Chunks that no source has named for so long are abandoned. No import takes that long.
+const ABANDONED_AFTER: Duration = Duration::from_secs(15 * 60);
+
+impl LineData {
+    /// Downloads each source when it is due, one after another.
+    pub(crate) async fn download_when_due(&self, downloader: &Downloader, worker: &Worker) {
+        let mut changes = self.current.subscribe();
+        loop {
+            changes.mark_unchanged();
+            let result = self.download_due(downloader).await;
+            worker.report(&result);
+            match result {
+                Ok(()) => drop(timeout(LOOK, changes.changed()).await),
+                Err(_) => sleep(LOOK).await,
+            }
+        }
+    }
+
+    async fn download_due(&self, downloader: &Downloader) -> Result<(), LineDataError> {
+        let current = self.current();
+        for (name, stored) in &current.sources {
+            let source = &stored.document;
+            let is_due = source
+                .next_download_ms()
+                .is_some_and(|due_ms| due_ms <= now_ms());
+            if let Some(subscription) = source.subscription.as_ref().filter(|_| is_due) {
+                self.download(downloader, name, subscription).await?;
+                self.refresh(Consistency::Linearizable).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores the result, whether it is good or not.
+    async fn download(
+        &self,
+        downloader: &Downloader,
+        name: &str,
+        subscription: &Subscription,
+    ) -> Result<(), LineDataError> {
+        let options = ReadOptions {
+            line: subscription.line.clone(),
+            invert: subscription.invert,
+        };
+        let networks = match self.unseal(name, subscription) {
+            Ok(url) => {
+                downloader
+                    .networks(url, subscription.allow_private, options)
+                    .await
+            }
+            Err(error) => Err(error.to_string()),
+        };
+        let reason = match networks {
+            Ok(networks) => {
+                let version = Version::of(&networks, now_ms());
+                match self
+                    .record(name, subscription, Ok((&version, &networks)))
+                    .await
+                {
+                    Ok(()) => return Ok(()),
+                    Err(error) => format!("its networks cannot be stored: {error}"),
+                }
+            }
+            Err(reason) => reason,
+        };
+        tracing::warn!(source = name, reason, "line data cannot be downloaded");
+        self.record(name, subscription, Err(&reason)).await
+    }
+
+    async fn record(
+        &self,
+        name: &str,
+        subscription: &Subscription,
+        result: Result<Upload<'_>, &str>,
+    ) -> Result<(), LineDataError> {
+        let decide = |mut source: Option<Source>, _: Revision| {
+            // An operator may have deleted the source meanwhile, or given it another URL.
+            let same = source
+                .as_mut()
+                .filter(|it| it.subscription.as_ref() == Some(subscription));
+            if let Some(source) = same {
+                let result = result.map(|(version, _)| version.clone());
+                source.downloaded(result.map_err(str::to_owned), now_ms());
+            }
+            Ok(source)
+        };
+        change(&self.member, name, result.ok(), decide).await
+    }
+}
+
+/// Deletes abandoned chunks, again and again.
+pub(crate) async fn sweep_regularly(member: &Member) {
+    let mut suspects = BTreeSet::new();
+    loop {
+        if let Err(error) = sweep(member, &mut suspects).await {
+            tracing::debug!(%error, "abandoned chunks of line data cannot be deleted");
+        }
+        sleep(ABANDONED_AFTER).await;
+    }
+}
+
+/// Deletes the chunks that no source names, and none named at the sweep before. The others that none names become the
+/// `suspects`.
+pub(crate) async fn sweep(
+    member: &Member,
+    suspects: &mut BTreeSet<String>,
+) -> Result<(), LineDataError> {
+    let state = member.state(Consistency::Linearizable).await?;
+    let (sources, unreadable) = Current::sources_in(&state);
+    // Nobody knows which chunks an unreadable source names.
+    if !unreadable.is_empty() {
+        return Ok(());
+    }
+    let versions = sources.values().flat_map(|it| it.document.versions());
+    let named = BTreeSet::from_iter(versions.flat_map(Version::keys));
+    let all = state
+        .range(SPACE, CHUNKS, "")
+        .map(|(key, _)| key.to_string());
+    let (abandoned, new): (BTreeSet<_>, _) = all
+        .filter(|key| !named.contains(key))
+        .partition(|key| suspects.contains(key));
+    *suspects = new;
+    if !abandoned.is_empty() {
+        let txn = abandoned
+            .into_iter()
+            .fold(Txn::new(), |txn, key| txn.delete(SPACE, key));
+        member.txn(txn).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,131 @@
+//! What operators say about a line source.
+
+use portolan_dns::LineCode;
+use portolan_networks::ReadOptions;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use url::Url;
+
+use crate::line_data::error::LineDataError;
+
+const MAX_NAME: usize = 63;
+const MAX_URL: usize = 2_048;
+const MINUTE_MS: u64 = 60_000;
+pub(crate) const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
+
+/// The settings of a line source. Without a `url`, its networks are uploaded. It has no `Debug`, because the URL may
+/// be a secret.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct LineSourceSpec {
+    /// Where sources overlap, the lowest wins. By default 100 for a list, 200 for ip2region, 300 for an MMDB, 400 for
+    /// a registry's file, and 500 for an inverted list.
+    pub priority: Option<u32>,
+    /// The file that the leader downloads. Only its host is shown; what is shown stands for the stored URL.
+    pub url: Option<String>,
+    /// The time between two downloads, from a minute to 90 days. A day by default. Milliseconds.
+    pub interval_ms: Option<u64>,
+    /// Whether the host of the URL may have a private address.
+    pub allow_private: bool,
+    /// The line of a downloaded list that has only networks.
+    pub line: Option<LineCode>,
+    /// Whether `line` gets all public addresses that the list does not have.
+    pub invert: bool,
+}
+
+/// How an uploaded file is imported.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct LineImport {
+    /// The line of a list that has only networks.
+    pub line: Option<LineCode>,
+    /// Whether `line` gets all public addresses that the list does not have.
+    pub invert: bool,
+    /// The priority of the source; without it, the source keeps the one that it has.
+    pub priority: Option<u32>,
+    /// Imports a file that has far fewer networks than the source has now.
+    pub force: bool,
+}
+
+impl LineSourceSpec {
+    /// Reads a request, which may be a changed answer.
+    pub fn parse(mut body: Value) -> Result<Self, LineDataError> {
+        let Some(fields) = body.as_object_mut() else {
+            return Err(LineDataError::invalid("body", "expected an object"));
+        };
+        fields.retain(|field, _| !["name", "revision", "status"].contains(&field.as_str()));
+        let mut spec: Self = serde_path_to_error::deserialize(body)
+            .map_err(|error| LineDataError::invalid(error.path(), error.inner()))?;
+        let of_downloads = [
+            ("interval_ms", spec.interval_ms.is_some()),
+            ("allow_private", spec.allow_private),
+            ("line", spec.line.is_some()),
+            ("invert", spec.invert),
+        ];
+        if let Some((field, _)) = of_downloads
+            .iter()
+            .find(|(_, is_set)| *is_set && spec.url.is_none())
+        {
+            return Err(LineDataError::invalid(
+                field,
+                "is for downloads; give a `url`, or leave it out",
+            ));
+        }
+        if spec
+            .interval_ms
+            .is_some_and(|it| !(MINUTE_MS..=90 * DAY_MS).contains(&it))
+        {
+            return Err(LineDataError::invalid(
+                "interval_ms",
+                "must be from a minute to 90 days",
+            ));
+        }
+        spec.line = read_options(spec.line.as_ref(), spec.invert)?.line;
+        Ok(spec)
+    }
+}
+
+/// The options for a file. The line may be spelt as in a lines file.
+pub(crate) fn read_options(
+    line: Option<&LineCode>,
+    invert: bool,
+) -> Result<ReadOptions, LineDataError> {
+    let line = line
+        .map(|line| LineCode::meant_by(line.as_str()))
+        .transpose();
+    let line = line.map_err(|error| LineDataError::invalid("line", error))?;
+    let options = ReadOptions { line, invert };
+    options
+        .check()
+        .map_err(|error| LineDataError::invalid("invert", error))?;
+    Ok(options)
+}
+
+/// Errors never quote the URL.
+pub(crate) fn parse_url(text: &str) -> Result<Url, LineDataError> {
+    let url = Some(text.trim())
+        .filter(|it| it.len() <= MAX_URL)
+        .and_then(|it| Url::parse(it).ok());
+    url.filter(|url| ["http", "https"].contains(&url.scheme()))
+        .ok_or_else(|| {
+            let expected = format!("must be an http or https URL of at most {MAX_URL} bytes");
+            LineDataError::invalid("url", expected)
+        })
+}
+
+/// What answers have in place of a URL: its path and query may hold a licence key.
+pub(crate) fn shown_url(origin: &str) -> String {
+    format!("{origin}/set")
+}
+
+pub(crate) fn check_name(name: &str) -> Result<(), LineDataError> {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_".contains(it);
+    match (1..=MAX_NAME).contains(&name.len()) && name.chars().all(is_plain) {
+        true => Ok(()),
+        false => Err(LineDataError::invalid(
+            "name",
+            format!("the name of a line source has 1 to {MAX_NAME} letters, digits, `-` and `_`"),
+        )),
+    }
+}

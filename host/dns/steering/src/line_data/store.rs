@@ -1,0 +1,128 @@
+//! Writes line sources. New networks are written chunk by chunk beside the old ones. Then one transaction names them
+//! in the source and deletes the old ones, so no member ever has a part of them in force.
+
+use portolan_consensus::documents::{Documents, PutDocument as _, until_settled};
+use portolan_consensus::{Consistency, Error as StoreError, Feature, Member, Txn};
+use portolan_networks::{MAX_NETWORKS, PackedNetworks};
+use portolan_types::Revision;
+
+use crate::line_data::error::LineDataError;
+use crate::line_data::source::{CHUNK_BYTES, SOURCES, SPACE, Source, Version};
+
+const MAX_SOURCES: usize = 64;
+
+/// Networks that a change may name, with their version.
+pub(crate) type Upload<'a> = (&'a Version, &'a PackedNetworks);
+
+/// Changes a source, which `decide` gets if it exists, with its revision. No result deletes it.
+///
+/// Chunks that a failure leaves behind are named by no source, and the leader deletes them later.
+pub(crate) async fn change(
+    member: &Member,
+    name: &str,
+    upload: Option<Upload<'_>>,
+    decide: impl Fn(Option<Source>, Revision) -> Result<Option<Source>, LineDataError> + Sync,
+) -> Result<(), LineDataError> {
+    let documents = Documents::new(member.clone(), SPACE);
+    let key = format!("{SOURCES}{name}");
+    let chunks = tokio::sync::OnceCell::new();
+    until_settled(|| async {
+        let stored = documents
+            .load::<Source>(&key, Consistency::Linearizable)
+            .await?;
+        let revision = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
+        let old = stored.map(|it| it.document);
+        let new = decide(old.clone(), revision)?;
+        if new == old {
+            return Ok(());
+        }
+        if !member.has_feature(Feature::LineData) {
+            return Err(LineDataError::Unavailable(
+                "line sources need this release on all members; finish the upgrade, and try again",
+            ));
+        }
+        let mut txn = match &new {
+            Some(new) => {
+                check_limits(&documents, name, old.as_ref(), new).await?;
+                Txn::new().put_if(SPACE, &key, revision, new)
+            }
+            None => Txn::new()
+                .guard(SPACE, key.as_str(), revision)
+                .delete(SPACE, key.as_str()),
+        };
+        let is_kept = |version: &Version| {
+            new.iter()
+                .flat_map(Source::versions)
+                .any(|it| it == version)
+        };
+        if let Some(upload) = upload.filter(|(version, _)| is_kept(version)) {
+            // An import that is very slow must not name chunks that the leader has taken for abandoned.
+            for (key, revision) in chunks
+                .get_or_try_init(|| write_chunks(member, upload))
+                .await?
+            {
+                txn = txn.guard(SPACE, key.as_str(), *revision);
+            }
+        }
+        for dropped in old
+            .iter()
+            .flat_map(Source::versions)
+            .filter(|it| !is_kept(it))
+        {
+            txn = dropped.keys().fold(txn, |txn, key| txn.delete(SPACE, key));
+        }
+        documents.commit(txn).await?;
+        Ok(())
+    })
+    .await
+}
+
+/// Refuses a source that takes all of them past their limits.
+async fn check_limits(
+    documents: &Documents,
+    name: &str,
+    old: Option<&Source>,
+    new: &Source,
+) -> Result<(), LineDataError> {
+    let mut others = documents
+        .list::<Source>(SOURCES, Consistency::Stale)
+        .await?;
+    others.retain(|(other, _)| other != name);
+    if old.is_none() && others.len() >= MAX_SOURCES {
+        return Err(LineDataError::Conflict(format!(
+            "there are {MAX_SOURCES} line sources, which is the limit; one source can take several files"
+        )));
+    }
+    let count = |source: &Source| source.data.as_ref().map_or(0, Version::count);
+    let others = others.iter().filter_map(|(_, stored)| stored.as_ref().ok());
+    let all = count(new) + others.map(|it| count(&it.document)).sum::<usize>();
+    if all > MAX_NETWORKS && count(new) > old.map_or(0, count) {
+        return Err(LineDataError::Conflict(format!(
+            "all line sources together would have {all} networks; the limit is {MAX_NETWORKS}"
+        )));
+    }
+    Ok(())
+}
+
+/// Returns the key and the revision of each chunk.
+async fn write_chunks(
+    member: &Member,
+    (version, networks): Upload<'_>,
+) -> Result<Vec<(String, Revision)>, StoreError> {
+    // The store would let these writes go on into the reserve, which is for failovers.
+    let quota = member.quota();
+    let live_bytes = quota.used() + version.bytes as u64;
+    if live_bytes > quota.limit {
+        let limit = quota.limit;
+        return Err(StoreError::StoreFull { live_bytes, limit });
+    }
+    let mut written = Vec::new();
+    let keys = Vec::from_iter(version.keys());
+    for (key, chunk) in keys.into_iter().zip(networks.bytes().chunks(CHUNK_BYTES)) {
+        let committed = member
+            .txn(Txn::new().put(SPACE, key.as_str(), chunk.to_vec()))
+            .await?;
+        written.push((key, committed.revision));
+    }
+    Ok(written)
+}

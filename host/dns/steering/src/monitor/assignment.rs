@@ -1,0 +1,180 @@
+//! Decides from the verdicts which sites serve the lines of each service.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use portolan_consensus::documents::encode;
+use portolan_dns::SiteCode;
+use portolan_lines::targets::{Target, TargetId};
+use portolan_lines::{FailBack, Owners, Service, Target as ServiceTarget, line_news, moves};
+use portolan_steering_store::{EventKind, SnapshotHealth, SteeringSnapshot, keys};
+use portolan_types::Revision;
+
+use crate::monitor::evaluator::Writes;
+use crate::policies::Advices;
+
+/// How often the leader decides again while it waits for first verdicts.
+const WAITING_MS: u64 = 1_000;
+/// The longest that lines which follow latency or a policy wait for a decision. A shorter hold time shortens it.
+const LATENCY_MS: u64 = 5_000;
+/// The windows of fail-backs open and close at whole minutes.
+const MINUTE_MS: u64 = 60_000;
+
+/// What follows from the decision on a service's lines.
+#[derive(Default)]
+struct Decision {
+    /// The new owners as they are stored; none if they stay.
+    text: Option<Bytes>,
+    news: Vec<String>,
+    moved_to: Vec<SiteCode>,
+}
+
+impl Decision {
+    fn new(before: &Owners, after: &Owners) -> Self {
+        if after == before {
+            return Self::default();
+        }
+        let moved = moves(before, after).into_iter();
+        let handed_over = moved.filter(|it| !it.from.is_empty());
+        Self {
+            text: Some(encode(after)),
+            news: line_news(before, after),
+            moved_to: handed_over.flat_map(|moved| moved.to).collect(),
+        }
+    }
+}
+
+/// The writes for the services whose lines get other owners. With `leaves_out`, owners may name dead addresses that
+/// their records omit.
+pub(crate) fn changed_owners(
+    health_view: &SnapshotHealth<'_>,
+    advices: &Advices,
+    leaves_out: bool,
+) -> Writes {
+    let (snapshot, mut writes) = (health_view.snapshot, Writes::default());
+    let sites = snapshot.all_sites();
+    let nobody = Owners::default();
+    let (mut decided, mut decision, mut news) = (None, Decision::default(), Vec::new());
+    for (name, service) in &snapshot.services {
+        let service = &service.document;
+        if matches!(service.target, ServiceTarget::Cluster(_)) {
+            continue;
+        }
+        let stored = snapshot.owners.get(name);
+        let before = stored.map_or(&nobody, |stored| &stored.document);
+        // Where there are thousands, they were made in series from one pattern.
+        if !decided
+            .is_some_and(|(other, owners)| owners == before && service.is_steered_like(other))
+        {
+            let mut after = health_view.assign(service, &sites, before, advices.of(name));
+            if !leaves_out {
+                after.leave_nothing_out();
+            }
+            (decided, decision) = (Some((service, before)), Decision::new(before, &after));
+        }
+        if decision.text.is_some() {
+            news.extend(decision.news.iter().map(|it| (service, it.clone())));
+            writes.moved_to.extend_from_slice(&decision.moved_to);
+            let revision = stored.map_or(Revision::ZERO, |stored| stored.modified);
+            let key = keys::owners(&service.name);
+            writes
+                .documents
+                .push((key, revision, decision.text.clone()));
+        }
+    }
+    writes.events = line_events(news);
+    writes
+}
+
+/// The earliest time after `now_ms` at which a target has been up for long enough, at which the wait for a
+/// first verdict may have ended, or at which a service may choose differently.
+pub(crate) fn next_decision_ms(
+    snapshot: &SteeringSnapshot,
+    targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
+    now_ms: u64,
+) -> u64 {
+    let returns = targets
+        .iter()
+        .filter_map(|(id, (target, _))| match snapshot.verdict(id) {
+            Some(verdict) => verdict.returns_at_ms(&target.pace()),
+            None => {
+                let latest_ms = snapshot.last_arrival_ms + target.first_verdict_ms();
+                Some(latest_ms.min(now_ms + WAITING_MS))
+            }
+        });
+    let services = snapshot.services.values().map(|it| &it.document);
+    let hold_ms = |it: &Service| {
+        it.fastest
+            .map(|it| it.hold_ms)
+            .or(it.policy.as_ref().map(|it| it.hold_ms))
+    };
+    let choices = services.filter_map(|service| match (service.fail_back, hold_ms(service)) {
+        (_, Some(hold_ms)) => Some(now_ms + hold_ms.clamp(WAITING_MS, LATENCY_MS)),
+        (FailBack::Window { .. }, _) => Some((now_ms + 1).next_multiple_of(MINUTE_MS)),
+        _ => None,
+    });
+    returns
+        .chain(choices)
+        .filter(|at_ms| *at_ms > now_ms)
+        .min()
+        .unwrap_or(u64::MAX)
+}
+
+/// If up to this many services move in the same way, each gets an event. More get one event together.
+const MAX_SINGLE_EVENTS: usize = 20;
+
+/// The events for what has happened to the lines of services.
+fn line_events(news: Vec<(&Service, String)>) -> Vec<(EventKind, String)> {
+    let mut alike: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (service, sentence) in news {
+        let services = alike.entry(sentence).or_default();
+        services.push(service.name.as_str());
+    }
+    let texts = alike.into_iter().flat_map(|(sentence, services)| {
+        let together = services.len() > MAX_SINGLE_EVENTS;
+        let subjects: Vec<String> = match (together, services.as_slice()) {
+            (true, [first, .., last]) => {
+                vec![format!("{} services, {first} to {last}", services.len())]
+            }
+            _ => services.into_iter().map(str::to_owned).collect(),
+        };
+        let texts = subjects
+            .into_iter()
+            .map(|subject| format!("{subject}: {sentence}"));
+        texts.collect::<Vec<_>>()
+    });
+    texts.map(|text| (EventKind::Line, text)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn many_services_that_move_alike_are_one_event() {
+        let service = |number: usize| -> Service {
+            let name = format!("s{number:03}");
+            let service = json!({"name": name, "zone": "example.com", "record": name});
+            serde_json::from_value(service).unwrap()
+        };
+        let services: Vec<Service> = (0..100).map(service).collect();
+        let sentence = "default (ipv4) goes from sh to bj: sh is down";
+        let moved = |service| (service, sentence.to_owned());
+        let few: Vec<_> = services[..2].iter().map(moved).collect();
+        let texts = |moved| -> Vec<String> {
+            let events: Vec<_> = line_events(moved);
+            events.into_iter().map(|(_, text)| text).collect()
+        };
+        assert_eq!(
+            texts(few),
+            [format!("s000: {sentence}"), format!("s001: {sentence}")]
+        );
+        let all: Vec<_> = services.iter().map(moved).collect();
+        assert_eq!(
+            texts(all),
+            [format!("100 services, s000 to s099: {sentence}")]
+        );
+    }
+}

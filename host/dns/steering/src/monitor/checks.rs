@@ -1,0 +1,97 @@
+//! The health checks, as each voter and each observer sees them now.
+
+use portolan_dns::{LineCode, TextFilter};
+use portolan_health::TargetState;
+use portolan_lines::targets::TargetId;
+use portolan_types::MemberId;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::monitor::HealthMonitor;
+use crate::monitor::observations::MemberView;
+use crate::monitor::polling::MemberViews;
+
+/// One health check.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub struct CheckView {
+    /// What is checked, and how.
+    target: String,
+    /// The sites and services that depend on it.
+    purposes: Vec<String>,
+    /// All voters, and the learners that answer and are on a line, by id.
+    members: Vec<CheckVote>,
+}
+
+impl CheckView {
+    /// Whether its target, or one of its purposes, has the text.
+    pub fn matches(&self, filter: &TextFilter) -> bool {
+        filter.matches(&self.target) || self.purposes.iter().any(|it| filter.matches(it))
+    }
+
+    /// Whether any member sees it down.
+    pub fn is_seen_down(&self) -> bool {
+        let mut votes = self.members.iter();
+        votes.any(|vote| matches!(vote.state, CheckState::Down))
+    }
+}
+
+/// What one member sees.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+struct CheckVote {
+    member: MemberId,
+    /// The line that it observes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    line: Option<LineCode>,
+    state: CheckState,
+    /// Why it is not up; can be empty.
+    reason: String,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum CheckState {
+    Up,
+    Down,
+    /// The member has no result yet, or cannot run the check.
+    Unknown,
+    /// The voter does not answer.
+    Silent,
+}
+
+impl HealthMonitor {
+    /// Asks all members what they see. It needs no leader.
+    pub async fn checks(&self) -> Vec<CheckView> {
+        let mut members = MemberViews::default();
+        members.poll(self).await;
+        let mut views = Vec::new();
+        for (id, (target, purposes)) in self.store.snapshot().purposes() {
+            let votes = members
+                .checking()
+                .map(|(member, view)| vote(member, view, &id));
+            views.push(CheckView {
+                target: target.to_string(),
+                purposes,
+                members: votes.collect(),
+            });
+        }
+        views.sort_by(|one, other| one.purposes.cmp(&other.purposes));
+        views
+    }
+}
+
+fn vote(member: MemberId, view: &MemberView, id: &TargetId) -> CheckVote {
+    let reported = view.observations();
+    let seen = reported.and_then(|reported| reported.get(id));
+    let state = match seen.map(|seen| seen.state) {
+        Some(TargetState::Up) => CheckState::Up,
+        Some(TargetState::Down) => CheckState::Down,
+        _ if reported.is_none() => CheckState::Silent,
+        _ => CheckState::Unknown,
+    };
+    CheckVote {
+        member,
+        line: view.line().cloned(),
+        state,
+        reason: seen.map(|seen| seen.reason.clone()).unwrap_or_default(),
+    }
+}

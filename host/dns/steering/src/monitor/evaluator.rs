@@ -1,0 +1,202 @@
+//! The leader's loop: it asks all members what they see, and stores what is up, for the voters and on each line,
+//! and who serves the lines.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join;
+use portolan_consensus::{Feature, Space, Txn, Worker};
+use portolan_dns::{LineCode, SiteCode};
+use portolan_lines::targets::{Target, TargetId};
+use portolan_lines::{HealthView as _, SiteState};
+use portolan_steering_store::{EventKind, SnapshotHealth, SteeringError, SteeringSnapshot};
+use portolan_types::{Revision, now_ms};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::monitor::HealthMonitor;
+use crate::monitor::assignment::{changed_owners, next_decision_ms};
+use crate::monitor::line_verdicts::{LineJudge, next_return_ms};
+use crate::monitor::meter::HealthMeter;
+use crate::monitor::polling::MemberViews;
+use crate::monitor::recorder::record_lines;
+use crate::monitor::verdicts::changed_verdicts;
+use crate::policies::{Advices, Policies};
+
+/// How many documents one transaction writes.
+const BATCH: usize = 500;
+
+/// Results that the leader can reuse as long as the snapshot does not change.
+#[derive(Default)]
+struct AssignmentCache {
+    snapshot: SteeringSnapshot,
+    members: MemberViews,
+    lines: LineJudge,
+    /// Whether the observers of lines could decide.
+    judges_lines: bool,
+    /// Whether the votes in `members` change no verdict of `snapshot`.
+    is_settled: bool,
+    targets: BTreeMap<TargetId, (Target, Vec<String>)>,
+    /// When the passing of time alone can change a decision.
+    again_ms: u64,
+    /// Whether the owners could name addresses that are left out.
+    leaves_out: bool,
+    advices: Advices,
+}
+
+/// Documents to write, and their events.
+#[derive(Default)]
+pub(crate) struct Writes {
+    /// Key, revision on which the decision is based, and new value. Without a value, the document is deleted.
+    pub(crate) documents: Vec<(String, Revision, Option<bytes::Bytes>)>,
+    pub(crate) events: Vec<(EventKind, String)>,
+    /// The sites that get lines.
+    pub(crate) moved_to: Vec<SiteCode>,
+}
+
+/// Turns the observations of the members into verdicts and owners, for one term of this member as leader.
+pub struct Evaluator<'a> {
+    /// Asks the members.
+    pub monitor: &'a HealthMonitor,
+    /// Shows the decisions.
+    pub meter: &'a HealthMeter,
+    /// Their advice counts in decisions on lines.
+    pub policies: &'a Policies,
+}
+
+impl Evaluator<'_> {
+    /// Decides again and again, as long as this member leads.
+    pub async fn run(&self, term: CancellationToken, worker: Worker) {
+        let pause = Duration::from_millis(self.monitor.options.judge_interval_ms);
+        let least = self.monitor.options.min_decision_interval();
+        let mut snapshots = self.monitor.store.snapshots.subscribe();
+        let mut cache = AssignmentCache::default();
+        let evaluating = async {
+            loop {
+                worker.report(&self.evaluate(&mut cache).await);
+                sleep(least).await;
+                if cache.is_settled && cache.targets.is_empty() && cache.again_ms == u64::MAX {
+                    // Nothing is checked or due, so only the store can bring work. The monitor keeps the feed open.
+                    let _ = snapshots.changed().await;
+                }
+                let _ = timeout(pause - least, self.monitor.target_changed.notified()).await;
+            }
+        };
+        term.run_until_cancelled(join(evaluating, record_lines(self)))
+            .await;
+        self.meter.clear();
+        *self.monitor.reports.lock() = None;
+    }
+
+    async fn evaluate(&self, cache: &mut AssignmentCache) -> Result<(), SteeringError> {
+        let was_settled = std::mem::take(&mut cache.is_settled);
+        let votes_changed = cache.members.poll(self.monitor).await;
+        let reports = cache.members.reports();
+        if votes_changed {
+            *self.monitor.reports.lock() = Some(reports.clone());
+            self.meter.matrix.count(&reports.observers());
+        }
+        let store = &self.monitor.store;
+        let mut snapshot = store.snapshot();
+        if !snapshot.has_same_targets(&cache.snapshot) {
+            cache.targets = snapshot.purposes();
+        }
+        snapshot.check_readable()?;
+        let judges_lines = store.member.has_feature(Feature::LineHealth);
+        let is_due = cache.lines.is_due(now_ms()) || judges_lines != cache.judges_lines;
+        if votes_changed || is_due || !was_settled || !snapshot.has_same_decisions(&cache.snapshot)
+        {
+            let verdicts = changed_verdicts(&snapshot, &cache.targets, &reports, now_ms());
+            snapshot = self.write_verdicts(verdicts, snapshot, cache).await?;
+            if judges_lines {
+                let (observers, targets) = (reports.observers(), &cache.targets);
+                let needed = self.monitor.options.min_observers.get();
+                let verdicts =
+                    cache
+                        .lines
+                        .changes(&snapshot, targets, &observers, needed, now_ms());
+                snapshot = self.write_verdicts(verdicts, snapshot, cache).await?;
+            }
+            cache.judges_lines = judges_lines;
+        }
+        let leaves_out = store.member.has_feature(Feature::AddressHealth);
+        let is_current = now_ms() < cache.again_ms && leaves_out == cache.leaves_out;
+        let advices = self.policies.advices();
+        if snapshot.has_same_decisions(&cache.snapshot) && is_current && advices.is(&cache.advices)
+        {
+            cache.is_settled = true;
+            return Ok(());
+        }
+        let addresses = snapshot.addresses();
+        let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
+        self.write(changed_owners(&health_view, &advices, leaves_out))
+            .await?;
+        (cache.leaves_out, cache.advices) = (leaves_out, advices);
+        cache.again_ms = next_decision_ms(&snapshot, &cache.targets, health_view.now_ms).min(
+            next_return_ms(&snapshot, &cache.targets, health_view.now_ms),
+        );
+        cache.snapshot = (*snapshot).clone();
+        self.measure(&health_view);
+        Ok(())
+    }
+
+    /// Stores verdicts that were decided on `before`. Returns a snapshot that has them.
+    async fn write_verdicts(
+        &self,
+        verdicts: Writes,
+        before: Arc<SteeringSnapshot>,
+        cache: &mut AssignmentCache,
+    ) -> Result<Arc<SteeringSnapshot>, SteeringError> {
+        let Some(revision) = self.write(verdicts).await? else {
+            return Ok(before);
+        };
+        let after = self.monitor.store.snapshots.at(revision).await;
+        if !after.has_same_targets(&before) {
+            cache.targets = after.purposes();
+        }
+        Ok(after)
+    }
+
+    fn measure(&self, health_view: &SnapshotHealth<'_>) {
+        let snapshot = health_view.snapshot;
+        let sites = snapshot.sites.values().map(|it| &it.document);
+        let states: Vec<SiteState> = sites
+            .map(|site| SiteState::of(health_view.intent(site), health_view.site(site)))
+            .collect();
+        let mut owned: BTreeMap<(&SiteCode, &LineCode), i64> = BTreeMap::new();
+        for owners in snapshot.owners.values() {
+            for (line, families) in owners.document.lines.iter() {
+                for code in families.values().flat_map(|owner| &owner.sites) {
+                    *owned.entry((code, line)).or_default() += 1;
+                }
+            }
+        }
+        self.meter.sites(&states, &owned);
+    }
+
+    pub(crate) async fn write(
+        &self,
+        mut writes: Writes,
+    ) -> Result<Option<Revision>, SteeringError> {
+        let mut last = None;
+        let mut events = std::mem::take(&mut writes.events);
+        for batch in writes.documents.chunks(BATCH) {
+            let txn = batch
+                .iter()
+                .fold(Txn::new(), |txn, (key, revision, value)| {
+                    let txn = txn.guard(Space::Steering, key.as_str(), *revision);
+                    match value {
+                        Some(value) => txn.put(Space::Steering, key.as_str(), value.clone()),
+                        None => txn.delete(Space::Steering, key.as_str()),
+                    }
+                });
+            last = Some(self.monitor.store.events().commit(txn, &events).await?);
+            events.clear();
+        }
+        for site in &writes.moved_to {
+            self.meter.moved(site.as_str());
+        }
+        Ok(last)
+    }
+}

@@ -1,0 +1,245 @@
+//! Decides from the votes of each line's observers which targets that line reaches, and how fast.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use portolan_consensus::documents::encode;
+use portolan_dns::LineCode;
+use portolan_health::{LineBasis, LineVerdict, LineVotes, TargetState, Verdict, latency_differs};
+use portolan_lines::LineVerdicts;
+use portolan_lines::targets::{Target, TargetId};
+use portolan_steering_store::{EventKind, SteeringSnapshot, keys};
+use portolan_types::Revision;
+
+use crate::monitor::evaluator::Writes;
+use crate::monitor::observations::Observations;
+use crate::monitor::reports::Observers;
+
+/// How long an observer may take to start again. Its line's verdicts linger for so long, and until it can have new
+/// ones.
+pub(crate) const RESTART_MS: u64 = 5_000;
+/// Latencies alone are stored this often at most, and for so many targets at most: those that have waited longest.
+const LATENCY_INTERVAL_MS: u64 = 10_000;
+const LATENCIES_AT_ONCE: usize = 200;
+
+/// What the leader remembers between its decisions for lines. A new leader begins without it.
+#[derive(Default)]
+pub(crate) struct LineJudge {
+    /// Since when each verdict has lingered without enough votes.
+    lingering: HashMap<(TargetId, LineCode), u64>,
+    /// When latencies alone were last stored.
+    latencies_stored_ms: Option<u64>,
+    /// When the passing of time alone can change a decision.
+    again_ms: Option<u64>,
+}
+
+/// One decision on one target.
+struct Case<'a> {
+    id: &'a TargetId,
+    target: &'a Target,
+    purposes: &'a [String],
+    voters: Option<&'a Verdict>,
+    needed: usize,
+    now_ms: u64,
+}
+
+impl LineJudge {
+    /// Whether the same votes can lead to another decision now.
+    pub(crate) fn is_due(&self, now_ms: u64) -> bool {
+        self.again_ms.is_some_and(|at_ms| at_ms <= now_ms)
+    }
+
+    /// The writes for what these votes change, if `needed` observers of a line must agree, and for targets that are
+    /// no longer checked.
+    pub(crate) fn changes(
+        &mut self,
+        snapshot: &SteeringSnapshot,
+        targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
+        observers: &Observers<'_>,
+        needed: usize,
+        now_ms: u64,
+    ) -> Writes {
+        let (mut writes, mut latencies) = (Writes::default(), Vec::new());
+        self.again_ms = None;
+        if observers.is_empty() && snapshot.line_verdicts.is_empty() {
+            return writes;
+        }
+        self.lingering.retain(|(id, _), _| targets.contains_key(id));
+        let nothing = LineVerdicts::default();
+        for (id, (target, purposes)) in targets {
+            let case = Case {
+                id,
+                target,
+                purposes,
+                voters: snapshot.verdict(id),
+                needed,
+                now_ms,
+            };
+            let stored = snapshot.line_verdicts.get(&id.0);
+            let before = stored.map_or(&nothing, |it| &it.document);
+            let after = self.judge(&case, before, observers, &mut writes);
+            let list = match change(before, &after) {
+                Change::Verdict => &mut writes.documents,
+                Change::Latency => &mut latencies,
+                Change::None => continue,
+            };
+            let revision = stored.map_or(Revision::ZERO, |it| it.modified);
+            let value = (!after.lines.is_empty()).then(|| encode(&after));
+            list.push((keys::line_verdicts(&id.0), revision, value));
+        }
+        if !latencies.is_empty() {
+            let rested = |at_ms: u64| at_ms.abs_diff(now_ms) >= LATENCY_INTERVAL_MS;
+            if self.latencies_stored_ms.is_none_or(rested) {
+                self.latencies_stored_ms = Some(now_ms);
+                latencies.sort_by_key(|(_, revision, _)| *revision);
+                latencies.truncate(LATENCIES_AT_ONCE);
+                writes.documents.append(&mut latencies);
+            }
+            self.decide_again_at(self.latencies_stored_ms.unwrap_or(0) + LATENCY_INTERVAL_MS);
+        }
+        for (id, stored) in &snapshot.line_verdicts {
+            if !targets.contains_key(&TargetId(id.clone())) {
+                let key = keys::line_verdicts(id);
+                writes.documents.push((key, stored.modified, None));
+            }
+        }
+        writes
+    }
+
+    fn judge(
+        &mut self,
+        case: &Case<'_>,
+        before: &LineVerdicts,
+        observers: &Observers<'_>,
+        writes: &mut Writes,
+    ) -> LineVerdicts {
+        let lines = before.lines.keys().chain(observers.keys().copied());
+        let mut after = LineVerdicts::default();
+        for line in BTreeSet::from_iter(lines) {
+            let seen = observers.get(line).map_or(&[][..], Vec::as_slice);
+            let (before, votes) = (before.lines.get(line), case.votes(seen));
+            let judged = match self.lingers(case, line, before, &votes) {
+                true => before.cloned(),
+                false => LineVerdict::judge(before, &votes, case.needed, case.voters, case.now_ms),
+            };
+            let event = case.event(line, before, judged.as_ref(), seen);
+            writes.events.extend(event);
+            after.lines.extend(judged.map(|it| (line.clone(), it)));
+        }
+        after
+    }
+
+    fn lingers(
+        &mut self,
+        case: &Case<'_>,
+        line: &LineCode,
+        before: Option<&LineVerdict>,
+        votes: &LineVotes,
+    ) -> bool {
+        let key = (case.id.clone(), line.clone());
+        let grace_ms = RESTART_MS + case.target.first_verdict_ms();
+        let recent_ms = case.now_ms.saturating_sub(grace_ms);
+        if !before.is_some_and(|it| it.may_linger(votes, case.needed, case.voters, recent_ms)) {
+            self.lingering.remove(&key);
+            return false;
+        }
+        let until_ms = *self.lingering.entry(key).or_insert(case.now_ms) + grace_ms;
+        self.decide_again_at(until_ms);
+        case.now_ms < until_ms
+    }
+
+    fn decide_again_at(&mut self, at_ms: u64) {
+        self.again_ms = Some(self.again_ms.map_or(at_ms, |it| it.min(at_ms)));
+    }
+}
+
+/// The earliest time after `now_ms` at which a target has been up on a line for long enough.
+pub(crate) fn next_return_ms(
+    snapshot: &SteeringSnapshot,
+    targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
+    now_ms: u64,
+) -> u64 {
+    let observed = targets
+        .iter()
+        .filter_map(|(id, it)| Some((snapshot.observed(id)?, it.0.pace())));
+    let returns = observed.flat_map(|(observed, pace)| {
+        let verdicts = observed.lines.values().filter_map(LineVerdict::in_force);
+        verdicts.filter_map(move |verdict| verdict.returns_at_ms(&pace))
+    });
+    returns
+        .filter(|at_ms| *at_ms > now_ms)
+        .min()
+        .unwrap_or(u64::MAX)
+}
+
+enum Change {
+    None,
+    Latency,
+    Verdict,
+}
+
+fn change(before: &LineVerdicts, after: &LineVerdicts) -> Change {
+    let mut pairs = before.lines.values().zip(after.lines.values());
+    let is_judged_alike = |(before, after): (&LineVerdict, &LineVerdict)| {
+        (before.basis, before.in_force()) == (after.basis, after.in_force())
+    };
+    if !before.lines.keys().eq(after.lines.keys()) || !pairs.clone().all(is_judged_alike) {
+        Change::Verdict
+    } else if pairs.any(|(before, after)| latency_differs(before.latency_ms, after.latency_ms)) {
+        Change::Latency
+    } else {
+        Change::None
+    }
+}
+
+impl Case<'_> {
+    fn votes(&self, observers: &[&Observations]) -> LineVotes {
+        let seen = observers.iter().map(|all| all.get(self.id));
+        LineVotes {
+            votes: seen.clone().map(|it| it?.vote).collect(),
+            latencies_ms: seen.filter_map(|it| it?.latency_ms).collect(),
+        }
+    }
+
+    /// The event for a change on a line. While the voters see the target down, theirs says enough.
+    fn event(
+        &self,
+        line: &LineCode,
+        before: Option<&LineVerdict>,
+        after: Option<&LineVerdict>,
+        observers: &[&Observations],
+    ) -> Option<(EventKind, String)> {
+        let found = |it: Option<&LineVerdict>| {
+            let basis = it.map_or(LineBasis::Voters, |it| it.basis);
+            let is_down = it.and_then(LineVerdict::in_force).is_some_and(|it| !it.up);
+            (basis, is_down)
+        };
+        let (before, after) = (found(before), found(after));
+        if before == after || self.voters.is_some_and(|voters| !voters.up) {
+            return None;
+        }
+        let (kind, what, decides) = match (before, after) {
+            (_, (_, true)) => (EventKind::Down, "down", ""),
+            (_, (LineBasis::Isolated, _)) => (
+                EventKind::Down,
+                "unreachable",
+                "; they reach no other site either, so the voters decide",
+            ),
+            ((_, true) | (LineBasis::Isolated, _), (LineBasis::Observers, _)) => {
+                (EventKind::Up, "up again", "")
+            }
+            ((_, true), _) => (
+                EventKind::Up,
+                "counts as up again",
+                "; too few agree, so the voters decide",
+            ),
+            _ => return None,
+        };
+        let seen = observers.iter().filter_map(|all| all.get(self.id));
+        let mut failures = seen.filter(|it| it.state == TargetState::Down && !it.reason.is_empty());
+        let reason = failures.next().map(|it| format!(": {}", it.reason));
+        let (purposes, target) = (self.purposes.join(", "), self.target);
+        let (reason, votes) = (reason.unwrap_or_default(), self.votes(observers));
+        let text = format!("{purposes}: {what} on {line} ({target}{reason}; {votes}{decides})");
+        Some((kind, text))
+    }
+}

@@ -1,0 +1,245 @@
+//! The verdicts that follow if a site dies now: the evaluator's own decisions, on changed reports. Pure.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use portolan_health::{Check, Elsewhere, LineVote, Pace, Tally, TargetState};
+use portolan_lines::targets::{self, Target, TargetId};
+use portolan_lines::{Service, Site, uplinks};
+use portolan_steering_store::{SteeringOptions, SteeringSnapshot};
+use portolan_types::MemberId;
+use tokio::time::Instant;
+
+use crate::monitor::evaluator::Writes;
+use crate::monitor::line_verdicts::{LineJudge, RESTART_MS};
+use crate::monitor::observations::TargetObservation;
+use crate::monitor::peers::ANSWER_WITHIN;
+use crate::monitor::reports::{MemberReport, MemberReports};
+use crate::monitor::vantage::Vantage;
+use crate::monitor::verdicts::changed_verdicts;
+
+type Targets = BTreeMap<TargetId, (Target, Vec<String>)>;
+
+/// The death of a site.
+pub struct SiteLoss<'a> {
+    /// The site.
+    pub site: &'a Site,
+    /// The members that go with it.
+    pub lost: &'a BTreeSet<MemberId>,
+    /// The voters that answer afterwards.
+    pub left: &'a BTreeSet<MemberId>,
+    /// Whether they are a majority. If not, they go by their own checks, as in survivor mode.
+    pub has_quorum: bool,
+    /// Those of the leader.
+    pub options: &'a SteeringOptions,
+    /// When. Milliseconds since 1970.
+    pub now_ms: u64,
+}
+
+/// What the group knows after the death of a site.
+pub struct LossVerdicts {
+    /// The snapshot before any check has failed, without the latencies of lost observers. None if none is lost.
+    pub undetected: Option<SteeringSnapshot>,
+    /// The snapshot once the checks have failed.
+    pub detected: SteeringSnapshot,
+    /// The snapshot once the verdicts of lost observers have lapsed, too. None if no observer is lost.
+    pub lapsed: Option<SteeringSnapshot>,
+    /// How much later that is, at most.
+    pub lapse_ms: u64,
+    /// The checks that too few voters can run at some address of the site.
+    outvoted: HashSet<Check>,
+    /// How long the site's member or uplink takes to count as down, if that decides.
+    silence_ms: Option<u64>,
+    /// How long the leader takes to hear the votes.
+    voting_ms: u64,
+}
+
+impl LossVerdicts {
+    /// How long it takes at most until the site counts as down for a service, under a leader that stays.
+    pub fn detection_ms(&self, site: &Site, service: &Service) -> u64 {
+        let checks = || site.check.iter().chain(service.check_at(&site.code));
+        let time = |check: &Check| Tally::detection_ms(&check.pace);
+        let decisive = checks().filter(|it| !self.outvoted.contains(it)).map(time);
+        // Otherwise observers decide, who need one more series of failures to rule out their own uplink.
+        let fastest = decisive
+            .chain(self.silence_ms)
+            .min()
+            .or_else(|| checks().map(|it| 2 * time(it)).max());
+        fastest.unwrap_or(0) + self.voting_ms
+    }
+}
+
+impl SiteLoss<'_> {
+    /// The verdicts afterwards, if the members see what `reports` say of everything else.
+    pub fn verdicts(&self, before: &SteeringSnapshot, reports: &MemberReports) -> LossVerdicts {
+        let dead = self.dead_targets(before);
+        let (mut after, mut reports) = (before.clone(), reports.clone());
+        let is_observer = |it: &MemberReport| it.view.line().is_some();
+        let loses_observer = reports
+            .0
+            .iter()
+            .any(|it| self.lost.contains(&it.id) && is_observer(it));
+        // Other targets can get another verdict only if they lose an observer, or the members disagree on them.
+        let mut seen = reports
+            .0
+            .iter()
+            .flat_map(|it| it.view.observations.values());
+        let concerns_all = loses_observer || seen.any(|it| it.state == TargetState::Down);
+        let all = concerns_all.then(|| before.purposes());
+        let judged = all.as_ref().unwrap_or(&dead);
+        let undetected = loses_observer.then(|| self.without_observers(before, &reports, judged));
+        reports.0.iter_mut().for_each(|it| self.see_down(it, &dead));
+        reports
+            .0
+            .retain(|it| self.has_quorum || it.view.has_answered);
+        let verdicts = changed_verdicts(before, judged, &reports, self.now_ms);
+        assume(&mut after, verdicts, judged);
+        let outvoted = Vec::from_iter(
+            dead.keys()
+                .filter(|id| after.verdict(id).is_none_or(|it| it.up)),
+        );
+        for observer in reports.0.iter_mut().filter(|it| is_observer(it)) {
+            doubt_uplink(observer, before, &outvoted, self.now_ms);
+        }
+        let outvoted = outvoted.into_iter().filter_map(|id| match &dead[id].0 {
+            Target::Server { check, .. } => Some((**check).clone()),
+            Target::Member(_) => None,
+        });
+        let outvoted = outvoted.collect();
+        let silence_ms = self.silence(&mut after);
+
+        let (mut judge, observers) = (LineJudge::default(), reports.observers());
+        let mut judge_at = |mut snapshot: SteeringSnapshot, at_ms| {
+            let needed = self.options.min_observers.get();
+            let verdicts = judge.changes(&snapshot, judged, &observers, needed, at_ms);
+            assume(&mut snapshot, verdicts, judged);
+            snapshot
+        };
+        let detected = judge_at(after, self.now_ms);
+        let grace_ms = judged
+            .values()
+            .map(|it| RESTART_MS + it.0.first_verdict_ms())
+            .max();
+        // The leader waits once for a member that has fallen silent.
+        let waits_ms = u64::from(!self.lost.is_empty()) * ANSWER_WITHIN.as_millis() as u64;
+        LossVerdicts {
+            lapsed: grace_ms
+                .filter(|_| loses_observer)
+                .map(|ms| judge_at(detected.clone(), self.now_ms + ms)),
+            undetected,
+            lapse_ms: grace_ms.unwrap_or(0),
+            detected,
+            outvoted,
+            silence_ms,
+            voting_ms: self.options.judge_interval_ms + waits_ms,
+        }
+    }
+
+    fn without_observers(
+        &self,
+        before: &SteeringSnapshot,
+        reports: &MemberReports,
+        judged: &Targets,
+    ) -> SteeringSnapshot {
+        let (mut after, mut left) = (before.clone(), reports.clone());
+        left.0.retain(|it| !self.lost.contains(&it.id));
+        let needed = self.options.min_observers.get();
+        let verdicts =
+            LineJudge::default().changes(before, judged, &left.observers(), needed, self.now_ms);
+        assume(&mut after, verdicts, judged);
+        after
+    }
+
+    /// The checks at the site, and its members.
+    fn dead_targets(&self, snapshot: &SteeringSnapshot) -> Targets {
+        let services = snapshot.services.values().map(|it| &it.document);
+        let mut dead = targets::all(&[self.site], services, &snapshot.addresses());
+        dead.retain(|_, (target, _)| matches!(target, Target::Server { .. }));
+        let members = self.lost.iter().map(|id| Target::Member(*id));
+        dead.extend(members.map(|it| (it.id(), (it, Vec::new()))));
+        dead
+    }
+
+    /// Changes a member's report to what it says afterwards. One that cannot run a check now cannot then either.
+    fn see_down(&self, member: &mut MemberReport, dead: &Targets) {
+        let view = &mut member.view;
+        view.has_answered = match member.is_voter {
+            true => self.left.contains(&member.id),
+            false => view.has_answered && !self.lost.contains(&member.id),
+        };
+        for id in dead.keys().filter(|_| view.has_answered) {
+            let seen = view.observations.get(id);
+            if seen.is_none_or(|it| it.state == TargetState::Up) {
+                let down = TargetObservation {
+                    state: TargetState::Down,
+                    since_ms: self.now_ms,
+                    last_up_ms: self.now_ms,
+                    reason: String::new(),
+                    vote: seen.and_then(|it| it.vote).map(|_| LineVote::Down),
+                    latency_ms: None,
+                };
+                view.observations.insert(id.clone(), down);
+            }
+        }
+    }
+
+    /// How long it takes to miss the site's member, if the site has no check. A member that outlives one of its uplinks
+    /// marks that as down in `after`.
+    fn silence(&self, after: &mut SteeringSnapshot) -> Option<u64> {
+        let site = self.site;
+        if self.lost.contains(&site.member?) {
+            return site
+                .check
+                .is_none()
+                .then(|| Tally::detection_ms(&Pace::default()));
+        }
+        let stored = after
+            .detected
+            .get_mut(&site.code.as_str().to_ascii_lowercase())?;
+        let mut silence_ms = None;
+        for (family, _) in uplinks::detected_by_member(site) {
+            if let Some(known) = stored.document.known.get_mut(&family) {
+                known.uplink_down_ms = Some(self.now_ms);
+                silence_ms = Some(self.options.address_interval_ms);
+            }
+        }
+        silence_ms
+    }
+}
+
+/// An observer that reaches no other site does not vote "down". That matters only where the voters leave a target up.
+fn doubt_uplink(
+    observer: &mut MemberReport,
+    snapshot: &SteeringSnapshot,
+    outvoted: &[&TargetId],
+    died_ms: u64,
+) {
+    let all = observer.view.observations.clone();
+    let vantage = LazyCell::new(|| {
+        let vantage = Vantage::default();
+        vantage.follow(snapshot, observer.id);
+        for (id, seen) in &all {
+            vantage.record(id, (seen.state == TargetState::Up).then(Instant::now));
+        }
+        vantage
+    });
+    for id in outvoted {
+        if let Some(seen) = observer.view.observations.get_mut(*id)
+            && seen.vote.is_some()
+            && seen.since_ms == died_ms
+            && vantage.elsewhere(id) == Elsewhere::Unreached
+        {
+            seen.vote = Some(LineVote::Isolated);
+        }
+    }
+}
+
+/// Applies the writes that are about these targets. The decisions take all others to be no longer checked.
+fn assume(snapshot: &mut SteeringSnapshot, writes: Writes, judged: &Targets) {
+    for (key, _, value) in writes.documents {
+        let id = key.rsplit('/').next().unwrap_or_default();
+        if judged.contains_key(&TargetId(id.to_owned())) {
+            snapshot.assume(&key, value);
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! Probes all targets from this member, and answers the leader.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use portolan_health::{Check, ProbeFailure, ProbeOutcome, Probed, TargetState};
+use portolan_lines::targets::{Target, TargetId};
+use portolan_steering_store::{SteeringOptions, SteeringSnapshot, SteeringStore};
+use portolan_types::now_ms;
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use crate::monitor::observations::OwnObservations;
+use crate::monitor::peers;
+use crate::monitor::polling::MemberViews;
+use crate::monitor::probes::Probes;
+use crate::monitor::reports::MemberReports;
+use crate::monitor::target_watch::{Failures, TargetWatch};
+use crate::monitor::vantage::Vantage;
+
+/// The question for what a member sees.
+pub(crate) const OBSERVATIONS: &str = "steering/sights";
+/// Makes the leader ask for observations now, because a target has turned up or down.
+const TURNED: &str = "steering/turned";
+/// The question for the line that a member is on.
+pub(crate) const OWN_LINE: &str = "steering/line";
+/// The question that every live member answers.
+const HERE: &str = "steering/here";
+
+/// The tasks that probe.
+#[derive(Default)]
+struct Watches {
+    tasks: JoinSet<()>,
+    /// What ends the task of each target. A probe under way still counts for its site.
+    ends: BTreeMap<TargetId, CancellationToken>,
+    /// By what is checked at which site, whether in IPv4, and how.
+    failures: HashMap<(String, bool, Check), Failures>,
+}
+
+/// Checks the health of sites and services from this member, and asks the others what they see.
+pub struct HealthMonitor {
+    pub(crate) store: SteeringStore,
+    prober: Box<dyn Probes>,
+    /// The options of this member.
+    pub options: SteeringOptions,
+    /// What this member sees of all targets.
+    pub observations: Arc<OwnObservations>,
+    /// None if this member is on no line.
+    vantage: Option<Vantage>,
+    /// Wakes the evaluator, because a member sees a target in another state.
+    pub(crate) target_changed: Notify,
+    /// What the evaluator has heard last, while this member leads.
+    pub(crate) reports: Mutex<Option<MemberReports>>,
+}
+
+impl HealthMonitor {
+    /// A monitor that answers the other members from now on.
+    pub fn new(
+        store: &SteeringStore,
+        prober: Box<dyn Probes>,
+        options: &SteeringOptions,
+    ) -> Arc<Self> {
+        let member = &store.member;
+        let monitor = Arc::new(Self {
+            store: store.clone(),
+            prober,
+            options: options.clone(),
+            observations: Arc::new(OwnObservations::on(options.line.clone())),
+            vantage: options.line.is_some().then(Vantage::default),
+            target_changed: Notify::new(),
+            reports: Mutex::default(),
+        });
+        peers::answer(member, &monitor, OBSERVATIONS, |it, question| {
+            it.observations.report(question)
+        });
+        peers::answer(member, &monitor, TURNED, |it, _| {
+            it.target_changed.notify_one()
+        });
+        peers::answer(member, &monitor, OWN_LINE, |it, _| it.options.line.clone());
+        member.on_ask(HERE, |_| async { b"here".to_vec() });
+        monitor
+    }
+
+    /// Probes the targets, and calls the leader when one of them turns up or down. It never returns.
+    pub async fn run(self: &Arc<Self>) {
+        tokio::join!(self.probe_all(), self.call_leader());
+    }
+
+    /// Has the evaluator decide without waiting for its interval.
+    pub fn decide_now(&self) {
+        self.target_changed.notify_one();
+    }
+
+    /// What all members see. They are asked only if the evaluator has not done that yet.
+    pub async fn reports(&self) -> MemberReports {
+        if let Some(known) = self.reports.lock().clone() {
+            return known;
+        }
+        let mut members = MemberViews::default();
+        members.poll(self).await;
+        members.reports()
+    }
+
+    /// Probes a target once, beside its routine, and with all the time that its check allows.
+    pub async fn try_now(&self, target: &Target) -> Result<Probed, ProbeFailure> {
+        self.probe(target, TargetState::Up).await
+    }
+
+    /// What this member's routine has last found at a target: when it was up, or why it is down. None without a verdict.
+    pub fn last_result(&self, target: &TargetId) -> Option<Result<u64, String>> {
+        let seen = self.observations.of(target)?;
+        match seen.state {
+            TargetState::Up => Some(Ok(seen.last_up_ms)),
+            TargetState::Down => Some(Err(seen.reason)),
+            _ => None,
+        }
+    }
+
+    /// Keeps a task for each target of the newest snapshot, which probes it at its own pace.
+    async fn probe_all(self: &Arc<Self>) {
+        let mut watches = Watches::default();
+        let mut snapshots = self.store.snapshots.subscribe();
+        let mut seen = SteeringSnapshot::default();
+        loop {
+            let snapshot = Arc::clone(&snapshots.borrow_and_update());
+            if !snapshot.has_same_targets(&seen) {
+                if let Some(vantage) = &self.vantage {
+                    vantage.follow(&snapshot, self.store.member.id());
+                }
+                self.start_and_end_tasks(snapshot.purposes(), &mut watches);
+                seen = (*snapshot).clone();
+            }
+            if snapshots.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn start_and_end_tasks(
+        self: &Arc<Self>,
+        targets: BTreeMap<TargetId, (Target, Vec<String>)>,
+        watches: &mut Watches,
+    ) {
+        watches.ends.retain(|id, end| {
+            let stays = targets.contains_key(id);
+            if !stays {
+                end.cancel();
+                self.observations.forget(id);
+            }
+            stays
+        });
+        while watches.tasks.try_join_next().is_some() {}
+        let before = std::mem::take(&mut watches.failures);
+        for (id, (target, mut purposes)) in targets {
+            let failures = match &target {
+                Target::Server { address, check } => {
+                    let site = (
+                        purposes.swap_remove(0),
+                        address.is_ipv4(),
+                        Check::clone(check),
+                    );
+                    let known = before.get(&site).cloned().unwrap_or_default();
+                    watches.failures.entry(site).or_insert(known).clone()
+                }
+                Target::Member(_) => Failures::default(),
+            };
+            watches.ends.entry(id.clone()).or_insert_with(|| {
+                let end = CancellationToken::new();
+                watches.tasks.spawn(Arc::clone(self).keep_probing(
+                    id,
+                    target,
+                    failures,
+                    end.clone(),
+                ));
+                end
+            });
+        }
+    }
+
+    async fn keep_probing(
+        self: Arc<Self>,
+        id: TargetId,
+        target: Target,
+        of_site: Failures,
+        end: CancellationToken,
+    ) {
+        let mut watch = TargetWatch::new(&id, &target, now_ms());
+        let vantage = self.vantage.as_ref();
+        if let Some(inherited) = watch.inherit(&of_site, now_ms()) {
+            self.observations.set(&id, inherited);
+        }
+        loop {
+            let pause =
+                Duration::from_millis(watch.due_ms(rand::random()).saturating_sub(now_ms()));
+            if end.run_until_cancelled(sleep(pause)).await.is_none() {
+                return;
+            }
+            let result = self.probe(&target, watch.begin(vantage)).await;
+            of_site.record(ProbeOutcome::from(&result));
+            if !end.is_cancelled() {
+                self.observations.set(
+                    &id,
+                    watch.record(&result, vantage, now_ms(), Instant::now()),
+                );
+            }
+        }
+    }
+
+    async fn probe(&self, target: &Target, state: TargetState) -> Result<Probed, ProbeFailure> {
+        let (member, began) = (&self.store.member, Instant::now());
+        match target {
+            Target::Server { address, check } => {
+                let timeout = check.pace.timeout(state);
+                return self.prober.probe(*address, check, timeout).await;
+            }
+            Target::Member(id) if *id == member.id() => {}
+            Target::Member(id) => {
+                let asked = member.ask(*id, HERE, Vec::new(), target.pace().timeout(state));
+                asked
+                    .await
+                    .map_err(|error| ProbeFailure::Down(error.to_string()))?;
+            }
+        }
+        let took = began.elapsed();
+        Ok(Probed { took })
+    }
+
+    /// Calls the leader whenever a target turns up or down here. If a call is lost, the leader still asks at
+    /// its next interval.
+    async fn call_leader(&self) {
+        loop {
+            self.observations.turned.notified().await;
+            let leader = self.store.member.leadership().borrow().leader;
+            match leader.filter(|id| *id != self.store.member.id()) {
+                Some(id) => {
+                    drop(peers::ask::<()>(&self.store.member, id, TURNED, Vec::new()).await)
+                }
+                None => self.target_changed.notify_one(),
+            }
+            sleep(self.options.min_decision_interval()).await;
+        }
+    }
+}
+
+/// Addresses or codes as the text of an event lists them.
+pub(crate) fn joined(items: &[impl ToString]) -> String {
+    let texts: Vec<String> = items.iter().map(ToString::to_string).collect();
+    texts.join(", ")
+}

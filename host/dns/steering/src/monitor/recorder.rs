@@ -1,0 +1,160 @@
+//! The leader's record of the matrix: a day's history in the store, and the present in the metrics.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::documents::encode;
+use portolan_dns::{LineCode, SiteCode};
+use portolan_lines::{LineHistory, Reachability};
+use portolan_steering_store::{SnapshotHealth, SteeringError, SteeringSnapshot, keys};
+use portolan_types::{Revision, now_ms};
+use tokio::time::{sleep, timeout};
+
+use crate::monitor::evaluator::{Evaluator, Writes};
+use crate::monitor::matrix::{LineSiteView, SiteChecks, observed_lines};
+
+/// The least and the most time between two looks. Decisions in between bring the next one forward.
+const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+
+type Cell = (LineCode, SiteCode);
+
+/// What the leader remembers between two looks. A new leader loses only the means of the present step.
+#[derive(Default)]
+struct Recorder {
+    snapshot: SteeringSnapshot,
+    /// Those of `snapshot`, once a line has needed them.
+    checks: Option<SiteChecks>,
+    means: BTreeMap<Cell, StepMean>,
+}
+
+/// Keeps the history and the metrics of lines. It never returns.
+pub(crate) async fn record_lines(evaluator: &Evaluator<'_>) {
+    let mut snapshots = evaluator.monitor.store.snapshots.subscribe();
+    let mut recorder = Recorder::default();
+    loop {
+        let is_idle = recorder.look(evaluator).await.unwrap_or_else(|error| {
+            tracing::debug!(%error, "the history of lines could not be stored");
+            false
+        });
+        sleep(SHORTEST_PAUSE).await;
+        // The monitor keeps the feed open, so these waits cannot fail.
+        if is_idle {
+            let _ = snapshots.wait_for(|it| !it.line_verdicts.is_empty()).await;
+        } else {
+            let decided = snapshots.wait_for(|it| !it.has_same_decisions(&recorder.snapshot));
+            let _ = timeout(LONGEST_PAUSE, decided).await;
+        }
+    }
+}
+
+impl Recorder {
+    /// Records the present. Returns whether there are neither observers nor histories.
+    async fn look(&mut self, evaluator: &Evaluator<'_>) -> Result<bool, SteeringError> {
+        let (store, now_ms) = (&evaluator.monitor.store, now_ms());
+        let cells = self.cells(&store.snapshot(), now_ms);
+        evaluator.meter.matrix.show(&cells);
+        self.means.retain(|cell, _| cells.contains_key(cell));
+
+        let (stored, _) = store.names(keys::LINE_HISTORIES, Stale).await?;
+        let is_idle = cells.is_empty() && stored.is_empty();
+        let stored = stored.iter().filter_map(|it| keys::parse_line_and_site(it));
+        let mut all: BTreeMap<Cell, _> = stored.map(|cell| (cell, None)).collect();
+        all.extend(cells.into_iter().map(|(cell, it)| (cell, Some(it))));
+        let mut writes = Writes::default();
+        for (cell, present) in all {
+            let key = keys::line_history(&cell.0, &cell.1);
+            let stored = store.load::<LineHistory>(&key, Stale).await?;
+            let revision = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
+            let before = stored.map(|it| it.document).unwrap_or_default();
+            let mut after = before.clone();
+            match present {
+                Some(present) => {
+                    let mean = self.means.entry(cell).or_default();
+                    after.latencies.extend(mean.add(now_ms, present.latency_ms));
+                    after.record(now_ms, present.state, present.latency_ms);
+                }
+                // The line has lost its observers, or the site is gone.
+                None => after.record(now_ms, Reachability::Unknown, None),
+            }
+            if after != before {
+                let value = (!after.is_empty()).then(|| encode(&after));
+                writes.documents.push((key, revision, value));
+            }
+        }
+        evaluator.write(writes).await?;
+        Ok(is_idle)
+    }
+
+    /// The cells of the lines that have observers.
+    fn cells(&mut self, snapshot: &SteeringSnapshot, now_ms: u64) -> BTreeMap<Cell, LineSiteView> {
+        let lines = observed_lines(snapshot);
+        if !snapshot.has_same_targets(&self.snapshot) {
+            self.checks = None;
+        }
+        self.snapshot = snapshot.clone();
+        let addresses = snapshot.addresses();
+        let health_view = SnapshotHealth::new(snapshot, &addresses, now_ms);
+        let mut cells = BTreeMap::new();
+        for line in lines {
+            let checks = self.checks.get_or_insert_with(|| SiteChecks::of(snapshot));
+            for site in snapshot.sites.values().map(|it| &it.document) {
+                let cell = checks.cell(line, site, &health_view);
+                cells.insert((line.clone(), site.code.clone()), cell);
+            }
+        }
+        cells
+    }
+}
+
+/// The mean of a latency over one step of the history, weighted by time.
+#[derive(Default)]
+struct StepMean {
+    /// The last look, and the latency since then.
+    looked_ms: u64,
+    latency_ms: Option<u32>,
+    /// The sum of each latency times its duration, and that of the durations.
+    weighted: u64,
+    measured_ms: u64,
+}
+
+impl StepMean {
+    /// Takes in the present latency. If a step has ended, returns its beginning and its mean.
+    fn add(&mut self, now_ms: u64, latency_ms: Option<u32>) -> Option<(u64, u32)> {
+        let step_ms = LineHistory::step_of(self.looked_ms);
+        if let Some(latency_ms) = self.latency_ms {
+            let lasted_ms = now_ms
+                .saturating_sub(self.looked_ms)
+                .min(LineHistory::STEP_MS);
+            self.weighted += u64::from(latency_ms) * lasted_ms;
+            self.measured_ms += lasted_ms;
+        }
+        (self.looked_ms, self.latency_ms) = (now_ms, latency_ms);
+        if LineHistory::step_of(now_ms) == step_ms {
+            return None;
+        }
+        let weighted = std::mem::take(&mut self.weighted);
+        let mean = weighted.checked_div(std::mem::take(&mut self.measured_ms))?;
+        Some((step_ms, u32::try_from(mean).ok()?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_step_gets_the_mean_of_the_time_in_which_the_site_answered() {
+        let mut mean = StepMean::default();
+        let minutes = [
+            (10, Some(10)),
+            (16, None),
+            (18, Some(90)),
+            (20, None),
+            (30, None),
+        ];
+        let ended = minutes.map(|(minute, latency_ms)| mean.add(minute * 60_000, latency_ms));
+        assert_eq!(ended, [None, None, None, Some((600_000, 30)), None]);
+    }
+}

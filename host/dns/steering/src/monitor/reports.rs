@@ -1,0 +1,46 @@
+//! What all members have reported, at one moment.
+
+use std::collections::BTreeMap;
+
+use portolan_dns::LineCode;
+use portolan_types::MemberId;
+
+use crate::monitor::observations::{MemberView, Observations};
+
+/// What all members see. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct MemberReports(pub(crate) Vec<MemberReport>);
+
+#[derive(Clone)]
+pub(crate) struct MemberReport {
+    pub(crate) id: MemberId,
+    pub(crate) is_voter: bool,
+    pub(crate) view: MemberView,
+}
+
+/// The members that answer and are on a line, by line.
+pub(crate) type Observers<'a> = BTreeMap<&'a LineCode, Vec<&'a Observations>>;
+
+impl MemberReports {
+    /// Whether no observation has changed between the two.
+    pub fn is_same(&self, other: &Self) -> bool {
+        let mut pairs = self.0.iter().zip(&other.0);
+        self.0.len() == other.0.len()
+            && pairs.all(|(one, other)| one.view.observations.ptr_eq(&other.view.observations))
+    }
+
+    /// All voters, whether they answer or not.
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &MemberView> {
+        self.0.iter().filter(|it| it.is_voter).map(|it| &it.view)
+    }
+
+    pub(crate) fn observers(&self) -> Observers<'_> {
+        let mut observers = Observers::new();
+        for MemberReport { view, .. } in &self.0 {
+            if let Some((line, seen)) = view.line().zip(view.observations()) {
+                observers.entry(line).or_default().push(seen);
+            }
+        }
+        observers
+    }
+}

@@ -1,0 +1,118 @@
+//! Decides from the votes of all voters which targets are up.
+
+use std::collections::BTreeMap;
+
+use portolan_consensus::documents::encode;
+use portolan_health::{TargetState, Verdict, Votes};
+use portolan_lines::targets::{Target, TargetId};
+use portolan_steering_store::{EventKind, SteeringSnapshot, keys};
+use portolan_types::Revision;
+
+use crate::monitor::evaluator::Writes;
+use crate::monitor::observations::{MemberView, Observations, TargetObservation};
+use crate::monitor::reports::MemberReports;
+
+/// The writes for the verdicts that these votes change, and for those on targets that are no longer checked.
+pub(crate) fn changed_verdicts(
+    snapshot: &SteeringSnapshot,
+    targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
+    observations: &MemberReports,
+    at_ms: u64,
+) -> Writes {
+    let mut writes = Writes::default();
+    for (id, (target, purposes)) in targets {
+        let stored = snapshot.verdicts.get(&id.0);
+        // A voter that answers but does not mention the target has not probed it yet.
+        let state =
+            |all: &Observations| all.get(id).map_or(TargetState::Unknown, |seen| seen.state);
+        let votes = Votes::count(observations.voters().map(|it| it.observations().map(state)));
+        let before = stored.map(|it| &it.document);
+        let Some(after) = next_verdict(before, at_ms, &votes) else {
+            if let Some(stored) = stored.filter(|it| is_unfounded(&it.document, &votes)) {
+                let key = keys::verdict(&id.0);
+                writes.documents.push((key, stored.modified, None));
+            }
+            continue;
+        };
+        if let Some(event) = event(before, &after, target, purposes, &votes, id, observations) {
+            writes.events.push(event);
+        }
+        let revision = stored.map_or(Revision::ZERO, |stored| stored.modified);
+        let key = keys::verdict(&id.0);
+        writes.documents.push((key, revision, Some(encode(&after))));
+    }
+    let gone = snapshot.verdicts.iter();
+    for (id, stored) in gone.filter(|(id, _)| !targets.contains_key(&TargetId((*id).clone()))) {
+        let key = keys::verdict(id);
+        writes.documents.push((key, stored.modified, None));
+    }
+    writes
+}
+
+/// The first verdict on a target needs evidence, whether it is up or down.
+fn next_verdict(before: Option<&Verdict>, at_ms: u64, votes: &Votes) -> Option<Verdict> {
+    match before {
+        Some(before) => before.judge(at_ms, votes),
+        None => {
+            let presumed = Verdict::presumed_up(at_ms);
+            let down = Verdict {
+                up: false,
+                ..presumed.clone()
+            };
+            presumed.judge(at_ms, votes).or(down.judge(at_ms, votes))
+        }
+    }
+}
+
+/// Whether a target counts as up although all who can check it see it down. They are too few to take it down,
+/// but it must not keep a dead site up either. So it is unknown, and follows the site's other addresses.
+fn is_unfounded(verdict: &Verdict, votes: &Votes) -> bool {
+    verdict.up && votes.up == 0 && votes.down > 0 && votes.unable > 0
+}
+
+/// The event for a new verdict. None if a target is found up for the first time.
+fn event(
+    before: Option<&Verdict>,
+    after: &Verdict,
+    target: &Target,
+    purposes: &[String],
+    votes: &Votes,
+    id: &TargetId,
+    observations: &MemberReports,
+) -> Option<(EventKind, String)> {
+    let what = purposes.join(", ");
+    match (before, after.up) {
+        (None, true) => None,
+        (_, true) => Some((
+            EventKind::Up,
+            format!("{what}: up again ({target}; {votes})"),
+        )),
+        (_, false) => {
+            let down = |seen: &&TargetObservation| seen.state == TargetState::Down;
+            let seen = observations
+                .voters()
+                .filter_map(MemberView::observations)
+                .filter_map(|it| it.get(id));
+            let reason = seen.filter(down).map(|seen| seen.reason.as_str()).next();
+            let reason = reason.unwrap_or("no answer");
+            let text = format!("{what}: down ({target}: {reason}; {votes})");
+            Some((EventKind::Down, text))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_target_that_too_few_can_check_does_not_stay_up_when_it_dies() {
+        use TargetState::{Down, Unknown, Up};
+        let verdict = Verdict::presumed_up(0);
+        let lapses =
+            |states: [TargetState; 3]| is_unfounded(&verdict, &Votes::count(states.map(Some)));
+        assert!(lapses([Down, Unknown, Unknown]));
+        assert!(!lapses([Down, Up, Unknown]));
+        assert!(!lapses([Unknown; 3]), "all voters have just started");
+    }
+}

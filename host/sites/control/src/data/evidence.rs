@@ -1,0 +1,215 @@
+//! What the move of a master depends on, and the trials that prove it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portolan_shards::{Cluster, ClusterRef, Link, Node, Rehearsal, Severity, ShardOutlook, Shards};
+use portolan_site_model::{
+    Dependency, DependencyKind, Effort, Evidence, Finding, Need, Proof, Scenario, SiteChange, Trial,
+};
+
+use crate::data::clusters::{SitedClusters, shard_name};
+
+/// Adds what the shards of a cluster depend on.
+pub(crate) fn add(
+    evidence: &mut Evidence,
+    (cluster_ref, cluster): (&ClusterRef, &Cluster),
+    scenario: &Scenario,
+    outlooks: &[ShardOutlook],
+) {
+    let (name, change) = (cluster_ref.to_string(), scenario.change);
+    let is_needed = |node: &&Node| {
+        node.outage.is_none()
+            && !node.is_drained
+            && (change != SiteChange::Loss || !node.is_at(&scenario.site))
+    };
+    let commands = |subject: String, nodes: Vec<&Node>| Need {
+        kind: DependencyKind::Commands,
+        subject,
+        claim: "its nodes take the commands of a failover on new connections".to_owned(),
+        trial: Trial::Commands {
+            cluster: name.clone(),
+            nodes: nodes.iter().map(|it| it.addr.to_string()).collect(),
+            is_automatic: change == SiteChange::Loss,
+        },
+    };
+    let moves = Vec::from_iter(
+        outlooks
+            .iter()
+            .filter_map(|it| Some((it, &it.successor.as_ref()?.node))),
+    );
+    for (outlook, successor) in &moves {
+        let (subject, addr) = (shard_name(&name, outlook.index), &successor.addr);
+        if outlook.obstacle.is_none() {
+            let message = format!("{addr} would take over");
+            evidence.decided.push(Dependency::new(
+                DependencyKind::Failover,
+                &subject,
+                Proof::Proven,
+                message,
+            ));
+        }
+        let shard = &cluster.shards[outlook.index];
+        let others = shard
+            .nodes
+            .iter()
+            .filter(|it| it.id != successor.id)
+            .filter(is_needed);
+        let nodes = Vec::from_iter([*successor].into_iter().chain(others));
+        // A return waits until the former master has caught up.
+        if change != SiteChange::Return {
+            evidence.needs.push(Need {
+                kind: DependencyKind::Replication,
+                subject: subject.clone(),
+                claim: format!("{addr} has the data of its master, and a live link"),
+                trial: Trial::Link {
+                    cluster: name.clone(),
+                    node: addr.to_string(),
+                },
+            });
+        }
+        // After a loss, whichever replica has the most data takes over.
+        let could_succeed =
+            |it: &&&Node| it.id == successor.id || change == SiteChange::Loss && !it.is_barred();
+        evidence
+            .needs
+            .extend(nodes.iter().filter(could_succeed).map(|node| Need {
+                kind: DependencyKind::Equality,
+                subject: subject.clone(),
+                claim: format!(
+                    "{} has the settings, users, modules, release and room of its master",
+                    node.addr
+                ),
+                trial: Trial::Equality {
+                    cluster: name.clone(),
+                    node: node.addr.to_string(),
+                    is_returning: change == SiteChange::Return,
+                },
+            }));
+        evidence.needs.push(commands(subject, nodes));
+    }
+    // The other nodes of Kvrocks send clients to the old master until they are told of the new one.
+    if cluster.mode.is_sharded() && !cluster.uses_gossip() && !moves.is_empty() {
+        let is_rehearsed = |index: usize| cluster.shards[index].nodes.len() > 1;
+        let bystanders = cluster.nodes().filter(|(index, _)| {
+            is_rehearsed(*index) && moves.iter().all(|it| it.0.index != *index)
+        });
+        let nodes = Vec::from_iter(bystanders.map(|it| it.1).filter(is_needed));
+        evidence
+            .needs
+            .extend((!nodes.is_empty()).then(|| commands(name.clone(), nodes)));
+    }
+}
+
+/// The findings of this member, in the order of the trials.
+pub(crate) async fn try_out(
+    shards: &Shards,
+    clusters: &SitedClusters,
+    trials: &[&Trial],
+    effort: Effort,
+) -> Vec<Finding> {
+    let mut named = BTreeMap::new();
+    for name in trials.iter().filter_map(|it| it.cluster()) {
+        let find = || clusters.readable.get_key_value(&name.parse().ok()?);
+        named.entry(name).or_insert_with(find);
+    }
+    let named = Vec::from_iter(named.into_iter().filter_map(|(name, it)| Some((name, it?))));
+    let asked = Vec::from_iter(
+        named
+            .iter()
+            .map(|(_, (cluster_ref, cluster))| (*cluster_ref, Arc::as_ref(cluster))),
+    );
+    let compares = trials.iter().any(|it| it.is_for_leader());
+    let rehearsals = shards
+        .rehearsals(&asked, effort > Effort::Routine, compares)
+        .await;
+    let finding = |trial: &Trial| {
+        let index = named
+            .binary_search_by_key(&trial.cluster()?, |it| it.0)
+            .ok()?;
+        let rehearsal = rehearsals[index].as_deref()?;
+        let found = judge(shards, asked[index].1, rehearsal, trial)?;
+        Some(found.aged(rehearsal.age().as_millis().try_into().ok()?))
+    };
+    let untried = || Finding::untried("its nodes have not answered a trial lately: ask again");
+    trials
+        .iter()
+        .map(|it| finding(it).unwrap_or_else(untried))
+        .collect()
+}
+
+/// None if the rehearsal does not tell.
+fn judge(
+    shards: &Shards,
+    cluster: &Cluster,
+    rehearsal: &Rehearsal,
+    trial: &Trial,
+) -> Option<Finding> {
+    let node = |addr: &str| cluster.find_node(addr).ok().map(|it| it.1);
+    let about = |addr: &str, state, text: &str| Finding::new(state, format!("{addr} {text}"));
+    Some(match trial {
+        Trial::Commands {
+            is_automatic: true, ..
+        } if !shards.fails_over(cluster) => Finding::new(
+            Proof::Failed,
+            "automatic failover is switched off in a member's options".to_owned(),
+        ),
+        Trial::Commands { nodes, .. } => {
+            let outcomes = nodes
+                .iter()
+                .map(|addr| Some((addr, rehearsal.outcome_at(&node(addr)?.id)?)));
+            let outcomes = Vec::from_iter(outcomes);
+            match outcomes
+                .iter()
+                .flatten()
+                .find_map(|(addr, it)| Some((addr, it.err()?)))
+            {
+                Some((addr, text)) => about(addr, Proof::Failed, text),
+                None if outcomes.contains(&None) => return None,
+                None => Finding::proven(),
+            }
+        }
+        Trial::Link { node: addr, .. } => match &rehearsal.comparison_of(&node(addr)?.id)?.link {
+            Link::Live => Finding::proven(),
+            Link::Slow(text) => about(addr, Proof::Unproven, text),
+            Link::Broken(text) => about(addr, Proof::Failed, text),
+        },
+        Trial::Equality {
+            cluster: name,
+            node: addr,
+            is_returning,
+        } => {
+            let all = Vec::from_iter(
+                rehearsal
+                    .comparison_of(&node(addr)?.id)?
+                    .unaccepted(cluster),
+            );
+            let Some(worst) = all.first() else {
+                return Some(Finding::proven());
+            };
+            if worst.severity == Severity::NoRoom {
+                return Some(about(addr, Proof::Failed, &worst.text));
+            }
+            let accepted = cluster.settings.accepted_differences.iter();
+            let names = Vec::from_iter(
+                accepted
+                    .chain(all.iter().map(|it| &it.name))
+                    .map(String::as_str),
+            )
+            .join(",");
+            let (difference, differs) = (&worst.text, worst.severity == Severity::Differs);
+            let reason = format!(
+                "{addr} {difference}; if that does no harm, accept it with `portolan cluster set {name} --accept-differences {names}`"
+            );
+            Finding::new(
+                if differs && !is_returning {
+                    Proof::Failed
+                } else {
+                    Proof::Unproven
+                },
+                reason,
+            )
+        }
+        _ => return None,
+    })
+}

@@ -1,0 +1,75 @@
+//! Times how long shards take no writes.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_shards::{ClusterAtSites, ClusterRef, Shards};
+use portolan_site_model::Stall;
+use tokio::time::{Instant, sleep};
+
+use crate::data::clusters::ClusterCache;
+
+/// The pause between two probes of a shard: at least this long, and this long for each shard that is watched.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(5));
+/// Probes are too rare to time a shorter stall. A handover times itself.
+const SHORTEST: Duration = Duration::from_secs(1);
+
+/// Probes the shards that have a node at a site, and reports each stall again as it grows. It ends when none is left.
+pub(crate) async fn watch(
+    shards: &Shards,
+    cache: &ClusterCache,
+    site: &str,
+    note: &(dyn Fn(Stall) + Send + Sync),
+) {
+    let clusters = cache.current().await.unwrap_or_default();
+    let mut watched = vec![];
+    for (cluster_ref, cluster) in &clusters.readable {
+        let here = cluster
+            .shards
+            .iter()
+            .filter(|it| !it.slots.is_empty() && it.nodes.iter().any(|it| it.is_at(site)));
+        watched.extend(here.map(|it| (cluster_ref.clone(), it.id)));
+    }
+    drop(clusters);
+    let pause = PAUSE
+        .0
+        .max(PAUSE.1 * watched.len().try_into().unwrap_or(u32::MAX));
+    let each = watched
+        .iter()
+        .map(|(cluster_ref, id)| watch_shard(shards, cache, (cluster_ref, *id), pause, note));
+    join_all(Vec::from_iter(each)).await;
+}
+
+/// Ends when the shard is removed.
+async fn watch_shard(
+    shards: &Shards,
+    cache: &ClusterCache,
+    (cluster_ref, id): (&ClusterRef, u64),
+    pause: Duration,
+    note: &(dyn Fn(Stall) + Send + Sync),
+) -> Option<()> {
+    let mut since = None;
+    loop {
+        let cluster = cache
+            .current()
+            .await
+            .ok()?
+            .readable
+            .get(cluster_ref)?
+            .clone();
+        let (index, began) = (cluster.index_of(id)?, Instant::now());
+        let at_sites = ClusterAtSites::new(shards, cluster_ref);
+        if Box::pin(at_sites.is_writable(&cluster, &cluster.shards[index])).await {
+            since = None;
+        } else if let stalled = since.get_or_insert(began).elapsed()
+            && stalled >= SHORTEST
+        {
+            note(Stall {
+                cluster: cluster_ref.to_string(),
+                shard: index,
+                duration_ms: stalled.as_millis().try_into().ok()?,
+            });
+        }
+        sleep(pause).await;
+    }
+}

@@ -1,0 +1,22 @@
+//! The DNS side of moving a site: [`SiteTraffic`] implements the port `Traffic` on top of steering.
+//!
+//! * `sites`: the sites and their lines. `followers`: the services that follow clusters.
+//! * `forecast`: what would happen to the `lines`, to services that point to `nodes`, and at the providers.
+//! * `spares`, `provider_trial`: the evidence that other sites serve, and that records can be changed.
+//! * `evacuation`: takes a site out of service, and back. Steering's evaluator then moves the lines.
+//! * `verify`: waits until the name servers answer accordingly. `differences`: compares the result with the forecast.
+
+mod differences;
+mod evacuation;
+mod followers;
+mod forecast;
+mod nodes;
+mod provider_trial;
+mod sites;
+mod spares;
+#[cfg(test)]
+mod tests;
+mod traffic;
+mod verify;
+
+pub use traffic::SiteTraffic;

@@ -1,0 +1,243 @@
+//! The forecast for DNS: which `lines` move, by the group or by `survivors`, and whether the `providers` would make
+//! the changes. `outcome` collects what is found. Fixed `records` stay, and services have `objectives`.
+
+pub(crate) mod lines;
+mod objectives;
+pub(crate) mod outcome;
+mod providers;
+mod records;
+mod survivors;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use portolan_dns::{Family, LineCode};
+use portolan_lines::{ClusterTarget, Service, Target};
+use portolan_site_model::{
+    DataForecast, Dependency, DependencyKind, Effort, Evidence, Proof, QuorumForecast, Risk,
+    RiskKind, Scenario, SiteChange, TrafficForecast,
+};
+use portolan_steering::{PlacedNode, Steering, SteeringError};
+use portolan_types::now_ms;
+
+use self::lines::Assumptions;
+use self::outcome::{MoveKind, Obstacle, Outcome};
+pub(crate) use self::providers::Providers;
+use crate::traffic::sites::PlaceValues;
+use crate::traffic::{nodes, spares};
+
+/// How long the routine forecast of a site is used again while nothing but the time changes.
+const REUSED_MS: u64 = 60_000;
+
+pub(crate) struct TrafficForecaster {
+    steering: Arc<Steering>,
+    /// By site. The leader asks every few seconds, and thousands of services take a while.
+    last: Mutex<BTreeMap<String, (Assumptions, Outcome)>>,
+}
+
+impl TrafficForecaster {
+    pub(crate) fn new(steering: Arc<Steering>) -> Self {
+        Self {
+            steering,
+            last: Mutex::default(),
+        }
+    }
+
+    pub(crate) async fn forecast(
+        &self,
+        scenario: &Scenario,
+        quorum: &QuorumForecast,
+        data: &DataForecast,
+        effort: Effort,
+    ) -> Result<TrafficForecast, SteeringError> {
+        let steering = &*self.steering;
+        let snapshot = steering.store.current_snapshot().await?;
+        if let Err(error) = snapshot.check_readable() {
+            let risks = vec![Risk::new(
+                RiskKind::Unknown,
+                &scenario.site,
+                error.to_string(),
+            )];
+            return Ok(TrafficForecast {
+                risks,
+                ..TrafficForecast::default()
+            });
+        }
+        let providers = Providers::load(steering, &snapshot).await?;
+        let assumed = Assumptions {
+            reports: steering.health.reports().await,
+            snapshot: snapshot.clone(),
+            advices: steering.policies.advices(),
+            options: steering.health.options.clone(),
+            scenario: scenario.clone(),
+            quorum: quorum.clone(),
+            masters: data.sites.clone(),
+            failover_ms: data
+                .masters
+                .iter()
+                .map(|it| (it.cluster.clone(), it.detection_ms))
+                .collect(),
+            without_lines: providers.zones_without_lines(),
+            now_ms: now_ms(),
+        };
+        let mut outcome = self.of_lines(assumed, effort < Effort::Full).await?;
+        let mut published = BTreeSet::new();
+        for service in Vec::from_iter(snapshot.services.values().map(|it| &it.document)) {
+            if let Target::Cluster(target) = &service.target
+                && scenario.change != SiteChange::Drain
+            {
+                published.extend(service.cluster());
+                let nodes = steering.planner.clusters.placement(target).await;
+                NodeService {
+                    service,
+                    target,
+                    nodes,
+                }
+                .forecast(scenario, quorum, data, &mut outcome);
+            }
+        }
+        let (site, change) = (scenario.site.as_str(), scenario.change);
+        let values = PlaceValues::of(&snapshot, site);
+        let lines = providers
+            .line_moves(&outcome, (change != SiteChange::Return).then_some(&values))
+            .await?;
+        let mut evidence = Evidence {
+            needs: spares::needs(&snapshot, &lines),
+            ..Evidence::default()
+        };
+        let mut risks = providers.risks(&outcome, scenario, &mut evidence).await?;
+        risks.append(&mut outcome.risks);
+        if change == SiteChange::Loss {
+            evidence
+                .decided
+                .extend(providers.name_servers(&quorum.lost, effort).await?);
+            evidence
+                .decided
+                .extend(objectives::dependencies(&snapshot, &lines, &data.masters));
+            let detection_ms = lines.iter().map(|it| it.detection_ms).max();
+            if let Some(ms) =
+                detection_ms.filter(|_| risks.iter().all(|it| it.kind != RiskKind::Undetected))
+            {
+                let message = format!("its loss would be noticed within {} s", ms.div_ceil(1_000));
+                evidence.decided.push(Dependency::new(
+                    DependencyKind::Detection,
+                    site,
+                    Proof::Proven,
+                    message,
+                ));
+            }
+        }
+        if let Some(site) = snapshot
+            .site(site)
+            .filter(|_| matches!(change, SiteChange::Loss | SiteChange::Evacuation))
+        {
+            evidence
+                .decided
+                .extend(records::dependencies(steering, site, &values).await?);
+        }
+        if !lines.is_empty() {
+            evidence.unknowable.extend([
+                "whether the application works beyond what its checks ask".to_owned(),
+                "whether resolvers and clients honour the TTL, and which records exist outside of Portolan".to_owned(),
+            ]);
+        }
+        Ok(TrafficForecast {
+            published,
+            lines,
+            risks,
+            evidence,
+        })
+    }
+
+    async fn of_lines(
+        &self,
+        assumed: Assumptions,
+        is_routine: bool,
+    ) -> Result<Outcome, SteeringError> {
+        let site = assumed.scenario.site.clone();
+        if is_routine {
+            let mut last = self.last.lock();
+            last.retain(|_, (known, _)| known.now_ms.abs_diff(assumed.now_ms) < REUSED_MS);
+            if let Some((_, outcome)) = last.get(&site).filter(|it| it.0.is_same(&assumed)) {
+                return Ok(outcome.clone());
+            }
+        }
+        let decided = tokio::task::spawn_blocking(move || (assumed.outcome(), assumed)).await;
+        let (outcome, assumed) =
+            decided.map_err(|it| SteeringError::Unavailable(it.to_string()))?;
+        if is_routine {
+            self.last.lock().insert(site, (assumed, outcome.clone()));
+        }
+        Ok(outcome)
+    }
+}
+
+/// A service that points to nodes, with all nodes of its shards.
+struct NodeService<'a> {
+    service: &'a Service,
+    target: &'a ClusterTarget,
+    nodes: Vec<PlacedNode>,
+}
+
+impl NodeService<'_> {
+    fn forecast(
+        &self,
+        scenario: &Scenario,
+        quorum: &QuorumForecast,
+        data: &DataForecast,
+        outcome: &mut Outcome,
+    ) {
+        let (service, target) = (self.service, self.target);
+        let cluster = format!("{}/{}", target.namespace, target.cluster);
+        let moves = Vec::from_iter(data.masters.iter().filter(|it| it.cluster == cluster));
+        let (changed, obstacle) = match quorum.is_kept {
+            true => (
+                nodes::after(&self.nodes, scenario, &moves),
+                Obstacle::NoNode,
+            ),
+            false => (self.nodes.clone(), Obstacle::NoQuorum),
+        };
+        let [before, after] = [&self.nodes, &changed].map(|it| nodes::answered(it, target.role));
+        let lines = service
+            .lines
+            .clone()
+            .unwrap_or_else(|| [LineCode::default_line()].into());
+        if scenario.change != SiteChange::Return
+            && after.iter().any(|it| nodes::stands_at(it, &scenario.site))
+        {
+            outcome
+                .risks
+                .push(obstacle.risk(service, &scenario.site, lines.iter()));
+        }
+        if before
+            .iter()
+            .map(|it| &it.addr)
+            .eq(after.iter().map(|it| &it.addr))
+        {
+            return;
+        }
+        let in_use = after
+            .iter()
+            .filter_map(|it| it.addr.parse::<SocketAddr>().ok());
+        let in_use = Vec::from_iter(in_use.map(|it| Family::of(it.ip())));
+        let families = service
+            .types
+            .iter()
+            .map(|it| it.family())
+            .filter(|it| in_use.contains(it));
+        for line in lines {
+            let kind = MoveKind {
+                zone: service.zone.clone(),
+                line,
+                families: families.clone().collect(),
+                from: nodes::sites(&before),
+                to: nodes::sites(&after),
+                detection_ms: moves.iter().map(|it| it.detection_ms).max().unwrap_or(0),
+                ttl_seconds: service.ttl.seconds(),
+            };
+            outcome.add_move(kind, service);
+        }
+    }
+}

@@ -1,0 +1,411 @@
+//! Whether the providers would make the changes of a scenario, and how long clients keep the old answers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use portolan_consensus::Consistency::Stale;
+use portolan_dns::{BindingName, Caps, DnsProvider as _, DomainName, ServiceName, ZoneName};
+use portolan_site_model::{
+    Dependency, DependencyKind, Effort, Evidence, LineMove, Need, Proof, Risk, RiskKind, Scenario,
+    SiteChange, Trial,
+};
+use portolan_steering::connections::ProviderCalls;
+use portolan_steering::{RecordTroubleKind, Steering, SteeringError, ZoneState, holds_addresses};
+use portolan_steering_store::{
+    ActiveCopy, OwnedSets, ProviderDelay, Scope, SteeringSnapshot, keys,
+};
+use portolan_types::MemberId;
+
+use super::outcome::{MoveKind, Outcome};
+use crate::traffic::sites::{PlaceValues, address_book};
+
+/// A quota is too small if the last change has to wait longer for it.
+const LONGEST_WAIT: Duration = Duration::from_secs(30);
+/// A provider that takes more changes in a call sends them in one request. Others may need a request for each.
+const MOST_SINGLE_CHANGES: u32 = 100;
+
+/// The providers of the zones that have services.
+pub(crate) struct Providers<'a> {
+    steering: &'a Steering,
+    snapshot: &'a SteeringSnapshot,
+    copies: BTreeMap<&'a ZoneName, Vec<ActiveCopy>>,
+    connected: BTreeMap<BindingName, Result<(ProviderCalls, Caps), SteeringError>>,
+}
+
+/// The moves that change records in one copy of a zone.
+struct CopyChanges<'a> {
+    active: &'a ActiveCopy,
+    moves: Vec<(&'a MoveKind, &'a [ServiceName])>,
+}
+
+impl<'a> Providers<'a> {
+    /// It sends no request.
+    pub(crate) async fn load(
+        steering: &'a Steering,
+        snapshot: &'a SteeringSnapshot,
+    ) -> Result<Self, SteeringError> {
+        let (index, mut copies) = (steering.store.copies(Stale).await?, BTreeMap::new());
+        for zone in snapshot.services.values().map(|it| &it.document.zone) {
+            copies.entry(zone).or_insert_with(|| index.of(zone));
+        }
+        let mut connected = BTreeMap::new();
+        for active in Vec::from_iter(copies.values().flatten()) {
+            if let Some(name) = active
+                .binding
+                .as_ref()
+                .filter(|it| !connected.contains_key(*it))
+            {
+                connected.insert(name.clone(), connect(steering, active).await);
+            }
+        }
+        Ok(Self {
+            steering,
+            snapshot,
+            copies,
+            connected,
+        })
+    }
+
+    pub(crate) fn zones_without_lines(&self) -> BTreeSet<ZoneName> {
+        let flat = self
+            .copies
+            .iter()
+            .filter(|(_, copies)| copies.iter().all(|it| self.lacks_lines(it)));
+        flat.map(|(zone, _)| (*zone).clone()).collect()
+    }
+
+    fn lacks_lines(&self, active: &ActiveCopy) -> bool {
+        let connected = active
+            .binding
+            .as_ref()
+            .and_then(|it| self.connected.get(it));
+        matches!(connected, Some(Ok((_, caps))) if !caps.features.lines)
+    }
+
+    /// The copies in which a move changes records.
+    fn copies_with(&self, kind: &MoveKind) -> Vec<&ActiveCopy> {
+        let copies = self.copies.get(&kind.zone).into_iter().flatten();
+        copies
+            .filter(|it| kind.line.is_default() || !self.lacks_lines(it))
+            .collect()
+    }
+
+    fn domain(&self, service: &ServiceName) -> Option<DomainName> {
+        self.snapshot
+            .services
+            .get(service.as_str())?
+            .document
+            .domain()
+            .ok()
+    }
+
+    /// The moves, each with the times of its slowest provider. Former answers that lead to `left` may last longer than the TTL.
+    pub(super) async fn line_moves(
+        &self,
+        outcome: &Outcome,
+        left: Option<&PlaceValues>,
+    ) -> Result<Vec<LineMove>, SteeringError> {
+        let (store, mut all) = (&self.steering.store, Vec::new());
+        let mut lingering_ms = BTreeMap::new();
+        for (kind, services) in &outcome.moves {
+            if let Some(left) = left.filter(|_| !lingering_ms.contains_key(&kind.zone)) {
+                lingering_ms.insert(&kind.zone, left.lingering_ms(store, &kind.zone).await?);
+            }
+            let (mut ttl, mut provider_ms) = (kind.ttl_seconds, None);
+            // A provider raises equal TTLs alike, so one name stands for all.
+            let first = Scope::Names(self.domain(&services[0]).into_iter().collect());
+            for active in self.copies_with(kind) {
+                for owned in store
+                    .at_names::<OwnedSets>(&active.copy, &first, Stale)
+                    .await?
+                    .into_documents()
+                {
+                    let sets = owned
+                        .clone()
+                        .at(&owned.origin)
+                        .into_iter()
+                        .filter(|(key, _)| holds_addresses(key));
+                    ttl = sets
+                        .filter_map(|(_, it)| Some(it.last?.ttl))
+                        .fold(ttl, u32::max);
+                }
+                if let Some(binding) = &active.binding {
+                    let measured = store
+                        .load::<ProviderDelay>(&keys::delay(binding), Stale)
+                        .await?;
+                    provider_ms = provider_ms.max(measured.map(|it| it.document.delay_ms));
+                }
+            }
+            all.push(LineMove {
+                zone: kind.zone.to_string(),
+                line: kind.line.to_string(),
+                types: kind
+                    .families
+                    .iter()
+                    .map(|it| it.record_type().to_owned())
+                    .collect(),
+                from: kind.from.clone(),
+                to: kind.to.clone(),
+                count: services.len(),
+                services: services.iter().map(ToString::to_string).collect(),
+                detection_ms: kind.detection_ms,
+                provider_ms,
+                ttl_ms: u64::from(ttl) * 1_000,
+            });
+        }
+        // It is not known which name had them, so they count for the move that takes longest anyway.
+        for (zone, held_ms) in lingering_ms {
+            let of_zone = all.iter_mut().filter(|it| it.zone == zone.as_str());
+            if let Some(slowest) = of_zone.max_by_key(|it| it.ttl_ms) {
+                slowest.ttl_ms = slowest.ttl_ms.max(held_ms);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Whether a member answers for each zone that only the provider `local` has, once these members are lost.
+    pub(super) async fn name_servers(
+        &self,
+        lost: &BTreeSet<MemberId>,
+        effort: Effort,
+    ) -> Result<Vec<Dependency>, SteeringError> {
+        let is_local = |active: &ActiveCopy| {
+            let connected = active
+                .binding
+                .as_ref()
+                .and_then(|it| self.connected.get(it));
+            matches!(connected, Some(Ok((provider, _))) if !provider.is_remote())
+                || !self
+                    .steering
+                    .verifier
+                    .serving_members(&active.copy)
+                    .is_empty()
+        };
+        let local = self
+            .copies
+            .values()
+            .find(|all| !all.is_empty() && all.iter().all(is_local));
+        // A member answers for all such zones, or for none.
+        let Some(ActiveCopy { copy, .. }) = local.and_then(|it| it.first()) else {
+            return Ok(Vec::new());
+        };
+        let (verifier, zone) = (&self.steering.verifier, &copy.zone);
+        let mut serving = verifier.serving_members(copy);
+        if effort > Effort::Routine || serving.is_subset(lost) {
+            serving = verifier.find_serving_members(copy).await?;
+        }
+        let (state, message) = match serving.difference(lost).next() {
+            Some(id) => (
+                Proof::Proven,
+                format!("member {id} answers for the zones of the provider `local`"),
+            ),
+            None if serving.is_empty() => (
+                Proof::Unproven,
+                format!("no member answers for the zone {zone}; set `dns.listen`"),
+            ),
+            None => (
+                Proof::Failed,
+                format!(
+                    "all members that answer for the zone {zone} are at this site; set `dns.listen` on one elsewhere"
+                ),
+            ),
+        };
+        Ok(vec![Dependency::new(
+            DependencyKind::NameServers,
+            zone.as_str(),
+            state,
+            message,
+        )])
+    }
+
+    /// What keeps the providers from making the changes, by their last calls. It adds the trials that would prove that they can.
+    pub(super) async fn risks(
+        &self,
+        outcome: &Outcome,
+        scenario: &Scenario,
+        evidence: &mut Evidence,
+    ) -> Result<Vec<Risk>, SteeringError> {
+        let mut changes = BTreeMap::new();
+        for (kind, services) in &outcome.moves {
+            for active in self.copies_with(kind) {
+                let of_copy = changes.entry(&active.copy).or_insert(CopyChanges {
+                    active,
+                    moves: Vec::new(),
+                });
+                of_copy.moves.push((kind, services));
+            }
+        }
+        let (mut risks, mut of_bindings) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+        for (copy, changes) in changes {
+            match &changes.active.binding {
+                Some(binding) => of_bindings.entry(binding).or_default().push(changes),
+                None => risks.push(Risk::new(
+                    RiskKind::Provider,
+                    copy.zone.as_str(),
+                    SteeringError::not_served(&copy.zone).to_string(),
+                )),
+            }
+        }
+        for (name, changes) in &of_bindings {
+            let found = self.risks_at(name, changes).await?;
+            if found.iter().all(|it| it.kind != RiskKind::Provider) {
+                self.add_evidence(name, &changes[0], scenario, evidence)
+                    .await?;
+            }
+            risks.extend(found);
+        }
+        Ok(risks)
+    }
+
+    async fn risks_at(
+        &self,
+        name: &BindingName,
+        changes: &[CopyChanges<'_>],
+    ) -> Result<Vec<Risk>, SteeringError> {
+        let fails = |kind, why: String| {
+            Risk::new(
+                kind,
+                name.as_str(),
+                format!("the provider {name} would not move its lines: {why}"),
+            )
+        };
+        let (provider, caps) = match &self.connected[name] {
+            Ok(connected) => connected,
+            // Its trial says so.
+            Err(SteeringError::Compiling { .. } | SteeringError::Awaited { .. }) => {
+                return Ok(Vec::new());
+            }
+            Err(error) => return Ok(vec![fails(RiskKind::Provider, error.to_string())]),
+        };
+        let mut risks = Vec::from_iter(quota_risk(provider, caps, changes));
+        let mut failure = None;
+        for CopyChanges { active, moves } in changes {
+            let mut status = self.steering.reconciler.status_of_copy(active).await?;
+            failure = failure.or(status.error.filter(|_| status.state == ZoneState::Failing));
+            status.troubles.retain(|it| {
+                matches!(
+                    it.kind,
+                    RecordTroubleKind::Refused | RecordTroubleKind::Failing
+                ) && holds_addresses(&it.key)
+            });
+            for (kind, services) in moves.iter().filter(|_| !status.troubles.is_empty()) {
+                let names = BTreeSet::from_iter(services.iter().filter_map(|it| self.domain(it)));
+                let stuck = status
+                    .troubles
+                    .iter()
+                    .filter(|it| it.key.line == kind.line && names.contains(&it.key.name));
+                risks.extend(
+                    stuck.map(|it| fails(RiskKind::Provider, format!("{}: {}", it.key, it.reason))),
+                );
+            }
+        }
+        risks.extend(failure.map(|why| fails(RiskKind::Provider, why)));
+        Ok(risks)
+    }
+
+    async fn add_evidence(
+        &self,
+        name: &BindingName,
+        changes: &CopyChanges<'_>,
+        scenario: &Scenario,
+        evidence: &mut Evidence,
+    ) -> Result<(), SteeringError> {
+        if matches!(&self.connected[name], Ok((provider, _)) if !provider.is_remote()) {
+            return Ok(());
+        }
+        let (copy, site) = (&changes.active.copy, &scenario.site);
+        let stored = self
+            .steering
+            .connections
+            .binding_at(copy, Stale)
+            .await?
+            .stored;
+        let (binding, book) = (&stored.document, address_book(self.snapshot));
+        let hosts = binding.hosts.iter().map(ToString::to_string);
+        let mut hosts = hosts.chain(binding.access.proxy.iter().map(|it| it.url.to_string()));
+        if matches!(scenario.change, SiteChange::Loss | SiteChange::Evacuation)
+            && let Some(host) = hosts.find(|it| book.contradiction("", it, site).is_some())
+        {
+            let message = format!(
+                "the provider {name} is reached through {host}, which is at {site}: run it elsewhere"
+            );
+            evidence.decided.push(Dependency::new(
+                DependencyKind::Provider,
+                name.as_str(),
+                Proof::Failed,
+                message,
+            ));
+            return Ok(());
+        }
+        let servers = &binding.verify.servers;
+        let is_lost = |it: &String| book.contradiction("", it, site).is_some();
+        if scenario.change == SiteChange::Loss && !servers.is_empty() && servers.iter().all(is_lost)
+        {
+            let message =
+                format!("all name servers of the provider {name} are at {site}: run one elsewhere");
+            evidence.decided.push(Dependency::new(
+                DependencyKind::NameServers,
+                name.as_str(),
+                Proof::Failed,
+                message,
+            ));
+        }
+        let mut services = changes.moves.iter().flat_map(|it| it.1);
+        evidence
+            .needs
+            .extend(services.find_map(|it| self.domain(it)).map(|domain| Need {
+                kind: DependencyKind::Provider,
+                subject: name.to_string(),
+                claim:
+                    "its plugin is ready, and it accepts the member and the credentials".to_owned(),
+                trial: Trial::Provider {
+                    binding: name.to_string(),
+                    revision: stored.modified.0,
+                    zone: copy.zone.to_string(),
+                    name: domain.to_string(),
+                },
+            }));
+        Ok(())
+    }
+}
+
+async fn connect(
+    steering: &Steering,
+    active: &ActiveCopy,
+) -> Result<(ProviderCalls, Caps), SteeringError> {
+    let held = steering.connections.binding_at(&active.copy, Stale).await?;
+    let provider = steering.connections.connect(&held.name, &held.stored)?;
+    let caps = provider
+        .describe()
+        .await
+        .map_err(|it| provider.failed("describe", it))?;
+    Ok((provider, caps))
+}
+
+/// It counts the fewest requests that can do: one read of each zone, and the writes.
+fn quota_risk(provider: &ProviderCalls, caps: &Caps, changes: &[CopyChanges<'_>]) -> Option<Risk> {
+    let is_batched = caps.features.atomic_zone || caps.changes_per_call > MOST_SINGLE_CHANGES;
+    let per_request = if is_batched {
+        caps.changes_per_call.max(1) as usize
+    } else {
+        1
+    };
+    let of_copy = |copy: &CopyChanges<'_>| {
+        let sets = copy
+            .moves
+            .iter()
+            .map(|(kind, services)| kind.families.len() * services.len());
+        1 + sets.sum::<usize>().div_ceil(per_request)
+    };
+    let requests = u32::try_from(changes.iter().map(of_copy).sum::<usize>()).unwrap_or(u32::MAX);
+    let wait = provider.queue.pacer.quotas.wait_for_failover(requests);
+    let name = &provider.binding;
+    (wait > LONGEST_WAIT).then(|| {
+        let message = format!(
+            "the changes take at least {requests} requests, for which the quota of the provider {name} has no room within {} s; \
+             have it raised, or point names to one service with a CNAME",
+            LONGEST_WAIT.as_secs()
+        );
+        Risk::new(RiskKind::Quota, name.as_str(), message)
+    })
+}

@@ -1,0 +1,110 @@
+//! Fixed records that lead to a site. Nothing moves them.
+
+use std::collections::BTreeSet;
+
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::Space;
+use portolan_consensus::documents::decode;
+use portolan_dns::{Desired, DomainName, ZoneName};
+use portolan_lines::Site;
+use portolan_site_model::{Dependency, DependencyKind, Proof};
+use portolan_steering::{Steering, SteeringError, holds_addresses};
+use portolan_steering_store::{DesiredSets, NameDocument as _, Scope, keys};
+
+use crate::traffic::sites::PlaceValues;
+
+/// One failed dependency for each such name, or a proven one if there is none.
+pub(super) async fn dependencies(
+    steering: &Steering,
+    site: &Site,
+    values: &PlaceValues,
+) -> Result<Vec<Dependency>, SteeringError> {
+    let (found, code) = (leading_to(steering, values).await?, &site.code);
+    let mut all = Vec::new();
+    for (zone, name) in &found {
+        if !is_own(site, name) && !is_one_of_several_servers(steering, zone, name, &found).await? {
+            let message = format!(
+                "the fixed record {name} leads to {code}, and would not move: make it a service, or list it with \
+                 `portolan dns site set {code} --own-name` if it may go down with the site"
+            );
+            all.push(Dependency::new(
+                DependencyKind::Records,
+                name.as_str(),
+                Proof::Failed,
+                message,
+            ));
+        }
+    }
+    if all.is_empty() {
+        let message = "no fixed record that has to outlive it leads there";
+        all.push(Dependency::new(
+            DependencyKind::Records,
+            code.as_str(),
+            Proof::Proven,
+            message,
+        ));
+    }
+    Ok(all)
+}
+
+type Names = BTreeSet<(ZoneName, DomainName)>;
+
+/// It decodes only the documents whose text has one of the values.
+async fn leading_to(steering: &Steering, values: &PlaceValues) -> Result<Names, SteeringError> {
+    let state = steering.member().state(Stale).await?;
+    let leads_there = |set: &Desired| {
+        holds_addresses(&set.key)
+            && set
+                .values
+                .iter()
+                .any(|it| it.enabled && values.is_here(&it.content))
+    };
+    let mut names = Names::new();
+    for (key, record) in state.range(Space::Steering, DesiredSets::PREFIX, "") {
+        if str::from_utf8(&record.value).is_ok_and(|it| values.may_be_in(it))
+            && decode::<DesiredSets>(&key, &record.value)?
+                .records
+                .iter()
+                .any(leads_there)
+        {
+            names.extend(keys::parse_zone_and_name(DesiredSets::PREFIX, &key));
+        }
+    }
+    Ok(names)
+}
+
+fn is_own(site: &Site, name: &DomainName) -> bool {
+    site.own_names
+        .iter()
+        .any(|own| match own.as_str().strip_prefix('*') {
+            Some(below) => name.as_str().ends_with(below),
+            None => own == name,
+        })
+}
+
+/// Resolvers go on to another name server of the zone.
+async fn is_one_of_several_servers(
+    steering: &Steering,
+    zone: &ZoneName,
+    name: &DomainName,
+    found: &Names,
+) -> Result<bool, SteeringError> {
+    let apex = Scope::Names([DomainName::apex(zone)].into());
+    let sets = steering
+        .store
+        .at_names::<DesiredSets>(zone, &apex, Stale)
+        .await?;
+    let servers = sets
+        .into_documents()
+        .flat_map(|it| it.records)
+        .filter(|it| it.key.rtype.is("NS"));
+    let servers = Vec::from_iter(
+        servers
+            .flat_map(|it| it.values)
+            .filter_map(|it| DomainName::parse(&it.content).ok()),
+    );
+    Ok(servers.contains(name)
+        && servers
+            .iter()
+            .any(|server| found.iter().all(|it| it.1 != *server)))
+}

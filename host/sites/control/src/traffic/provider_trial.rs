@@ -1,0 +1,147 @@
+//! Tries from this member what a failover needs of a provider.
+
+use std::time::Duration;
+
+use portolan_consensus::Consistency::Stale;
+use portolan_dns::{
+    BindingName, Change, DnsProvider as _, DomainName, LineCode, Outcome, ProviderError,
+    RecordData, RecordKey, RecordSet, RecordType, RecordValue, SetId, ZoneName,
+};
+use portolan_site_model::{Effort, Finding, Proof};
+use portolan_steering::connections::ProviderCalls;
+use portolan_steering::{Steering, SteeringError};
+use portolan_steering_store::Scope;
+use tokio::time::{sleep, timeout};
+
+/// How long the read may take, and then the writes.
+const WITHIN: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(5));
+/// About as many requests as the writes take. A trial that would have to wait for the quota is not made.
+const REQUESTS: u32 = 8;
+const QUOTA_WAIT: Duration = Duration::from_secs(1);
+/// Several members write at once, and some servers take one change of a zone at a time.
+const AGAIN: Duration = Duration::from_millis(150);
+/// Every provider takes this one, or raises it. Seconds.
+const TTL: u32 = 600;
+
+/// Reads `name`. With full effort, it also creates a TXT record of its own and deletes it, since a read needs fewer rights.
+pub(crate) async fn run(
+    steering: &Steering,
+    [binding, zone, name]: [&str; 3],
+    effort: Effort,
+) -> Finding {
+    let fails = |why: String| {
+        Finding::new(
+            Proof::Failed,
+            format!("the provider {binding} would not move its lines: {why}"),
+        )
+    };
+    let (Ok(zone), Ok(name)) = (ZoneName::parse(zone), DomainName::parse(name)) else {
+        return Finding::untried("it has changed meanwhile: ask again");
+    };
+    let provider = match connect(steering, binding).await {
+        Ok(Some(provider)) => provider,
+        Ok(None) => return Finding::untried("it has changed meanwhile: ask again"),
+        Err(error @ (SteeringError::Compiling { .. } | SteeringError::Awaited { .. })) => {
+            return Finding::untried(error.to_string());
+        }
+        Err(error) => return fails(error.to_string()),
+    };
+    let no_room = || {
+        Finding::untried(format!(
+            "the quota of the provider {binding} has no room for a trial: ask again"
+        ))
+    };
+    let has_room = |requests| provider.queue.pacer.quotas.wait_for_routine(requests) <= QUOTA_WAIT;
+    if !has_room(1) {
+        return no_room();
+    }
+    match timeout(WITHIN.0, provider.read(&zone, Some(&name), None)).await {
+        Ok(Ok(_)) if effort < Effort::Full || !has_room(REQUESTS) => return Finding::proven(),
+        Ok(Ok(_)) => {}
+        Ok(Err(ProviderError::Throttled { .. })) => return no_room(),
+        Ok(Err(error)) => return fails(error.to_string()),
+        Err(_) => {
+            return fails(format!(
+                "it does not answer within {} s",
+                WITHIN.0.as_secs()
+            ));
+        }
+    }
+    let id = steering.member().id();
+    let Ok(own) = DomainName::in_zone(&format!("_portolan-trial-{id}"), &zone) else {
+        return Finding::proven();
+    };
+    let written = own.clone();
+    // In a task of its own, so that no record is left behind if nobody waits for it.
+    let writes = tokio::spawn(async move {
+        if write(&provider, &zone, &written).await.is_ok() {
+            return Ok(());
+        }
+        sleep(AGAIN * u32::try_from(id % 4 + 1).unwrap_or(1)).await;
+        write(&provider, &zone, &written).await
+    });
+    // Its rights may be limited to the names of services, so a refusal does not show that a failover would fail.
+    let reason = match timeout(WITHIN.1, writes).await {
+        Ok(Ok(Ok(()))) => return Finding::proven(),
+        Ok(Ok(Err(error))) => error.to_string(),
+        _ => format!("it does not answer within {} s", WITHIN.1.as_secs()),
+    };
+    Finding::new(
+        Proof::Unproven,
+        format!("the provider {binding} can be read, and takes no TXT record at {own}: {reason}"),
+    )
+}
+
+async fn connect(
+    steering: &Steering,
+    binding: &str,
+) -> Result<Option<ProviderCalls>, SteeringError> {
+    let Ok(name) = BindingName::parse(binding) else {
+        return Ok(None);
+    };
+    let stored = steering.store.load_binding(&name, Stale).await?;
+    stored
+        .map(|it| steering.connections.connect(&name, &it))
+        .transpose()
+}
+
+/// Creates the record, unless a trial that was cut off has left it, and deletes it.
+async fn write(
+    provider: &ProviderCalls,
+    zone: &ZoneName,
+    name: &DomainName,
+) -> Result<(), ProviderError> {
+    let key = RecordKey {
+        name: name.clone(),
+        rtype: RecordType::txt(),
+        line: LineCode::default_line(),
+        set_id: SetId::none(),
+    };
+    let apply = async |before, after| {
+        provider.wait_to_write(1).await?;
+        let change = Change {
+            key: key.clone(),
+            before,
+            after,
+        };
+        provider.apply(zone, &[change]).await?.pop().transpose()
+    };
+    let values = vec![RecordValue::plain("\"portolan\"".to_owned())];
+    apply(
+        None,
+        Some(RecordSet::desired(
+            key.clone(),
+            RecordData { ttl: TTL, values },
+        )),
+    )
+    .await?;
+    let mut read = provider
+        .observe(zone, &Scope::Names([name.clone()].into()))
+        .await?;
+    match apply(read.sets.remove(&key), None).await? {
+        Some(Outcome::Applied) => Ok(()),
+        _ => Err(ProviderError::Transient(
+            "it does not show what it was sent".to_owned(),
+        )),
+    }
+}

@@ -1,0 +1,153 @@
+//! The port `Traffic`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use portolan_consensus::documents::DocumentError;
+use portolan_site_model::{
+    AddressBook, ClusterName, DataForecast, DataSites, Effort, Finding, Followers, LineMove, Need,
+    QuorumForecast, Scenario, Services, SitesError, Traffic, TrafficForecast, TrafficSite, Trial,
+};
+use portolan_steering::{ErrorKind, Steering, SteeringError};
+
+use crate::traffic::followers::FollowerCache;
+use crate::traffic::forecast::TrafficForecaster;
+use crate::traffic::{differences, evacuation, followers, provider_trial, sites, spares, verify};
+
+/// DNS steering, as evacuations and forecasts use it.
+pub struct SiteTraffic {
+    steering: Arc<Steering>,
+    forecaster: TrafficForecaster,
+    followers: FollowerCache,
+}
+
+impl SiteTraffic {
+    /// The port on top of this member's steering, which must be running for lines to move.
+    pub fn new(steering: Arc<Steering>) -> Self {
+        Self {
+            forecaster: TrafficForecaster::new(Arc::clone(&steering)),
+            followers: FollowerCache::default(),
+            steering,
+        }
+    }
+}
+
+#[async_trait]
+impl Traffic for SiteTraffic {
+    async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError> {
+        let snapshot = self.steering.store.current_snapshot().await;
+        Ok(sites::all(
+            &snapshot.map_err(sites_error)?,
+            self.steering.member().addresses(),
+        ))
+    }
+
+    async fn addresses(&self) -> Result<AddressBook, SitesError> {
+        let snapshot = self.steering.store.current_snapshot().await;
+        Ok(sites::address_book(&snapshot.map_err(sites_error)?))
+    }
+
+    async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding> {
+        match trials {
+            [] => Vec::new(),
+            [
+                Trial::Provider {
+                    binding,
+                    zone,
+                    name,
+                    ..
+                },
+            ] => {
+                vec![
+                    Box::pin(provider_trial::run(
+                        &self.steering,
+                        [binding, zone, name].map(String::as_str),
+                        effort,
+                    ))
+                    .await,
+                ]
+            }
+            checks => {
+                let snapshot = self.steering.store.current_snapshot().await;
+                spares::try_out(
+                    &self.steering,
+                    &snapshot.unwrap_or_default(),
+                    checks,
+                    effort,
+                )
+                .await
+            }
+        }
+    }
+
+    async fn spares(&self, moves: &[LineMove]) -> Result<Vec<Need>, SitesError> {
+        let snapshot = self.steering.store.current_snapshot().await;
+        Ok(spares::needs(&snapshot.map_err(sites_error)?, moves))
+    }
+
+    async fn lingering(&self, site: &str) -> Result<Duration, SitesError> {
+        verify::lingering(&self.steering, site)
+            .await
+            .map_err(sites_error)
+    }
+
+    async fn forecast(
+        &self,
+        scenario: &Scenario,
+        quorum: &QuorumForecast,
+        data: &DataForecast,
+        effort: Effort,
+    ) -> Result<TrafficForecast, SitesError> {
+        let forecast = self.forecaster.forecast(scenario, quorum, data, effort);
+        forecast.await.map_err(sites_error)
+    }
+
+    async fn move_lines(&self, scenario: &Scenario) -> Result<(), SitesError> {
+        evacuation::move_lines(&self.steering, scenario)
+            .await
+            .map_err(sites_error)
+    }
+
+    async fn verify(
+        &self,
+        scenario: &Scenario,
+        services: Services,
+        force: bool,
+    ) -> Result<Duration, SitesError> {
+        verify::verify(&self.steering, scenario, services, force)
+            .await
+            .map_err(sites_error)
+    }
+
+    async fn differences(&self, expected: &[LineMove]) -> Result<Vec<String>, SitesError> {
+        differences::find(&self.steering, expected)
+            .await
+            .map_err(sites_error)
+    }
+
+    async fn followers(&self) -> Result<BTreeMap<ClusterName, Followers>, SitesError> {
+        self.followers
+            .get(&self.steering.store)
+            .await
+            .map_err(sites_error)
+    }
+
+    async fn follow(&self, sites: &DataSites) -> Result<(), SitesError> {
+        followers::store_masters(&self.steering, sites)
+            .await
+            .map_err(sites_error)
+    }
+}
+
+fn sites_error(error: SteeringError) -> SitesError {
+    match error {
+        SteeringError::Store(error) => error.into(),
+        SteeringError::Document { key, message } => {
+            DocumentError::Unreadable { key, message }.into()
+        }
+        _ if error.kind() == ErrorKind::Unavailable => SitesError::Unavailable(error.to_string()),
+        _ => SitesError::Conflict(error.to_string()),
+    }
+}
