@@ -121,8 +121,8 @@ OTHERS = [
         """cluster_tls engine_suite incidents kvrocks maintenance placement redis_by_hand redis_clusters redis_engine
            redis_harness redis_identity redis_import redis_links redis_transfer replica_sets shards_forks shards_kvrocks
            shards_operations""",
-        f"""host/clusters host/api/sentinel host/cli/maintenance tests/cluster_faults tests/blackbox/scene.rs
-            tests/blackbox/stage.rs {DATABASES}""",
+        f"""host/clusters host/api/sentinel host/cli/commands/src/maintenance* tests/cluster_faults
+            tests/blackbox/scene.rs tests/blackbox/stage.rs {DATABASES}""",
         also="binary(=cluster_faults)",
     ),
     stories(
@@ -134,7 +134,8 @@ OTHERS = [
     stories(
         "sites",
         "demo sites",
-        f"host/sites host/cli/demo host/cli/sites host/clusters/shards host/dns/steering host/dns/lines {DATABASES}",
+        f"""host/sites host/cli/commands/src/demo* host/cli/commands/src/sites* host/clusters/shards host/dns/steering
+            host/dns/lines {DATABASES}""",
     ),
     stories(
         "commands",
@@ -150,8 +151,8 @@ OTHERS = [
     stories(
         "providers",
         "dns_alidns dns_provider_test",
-        """plugins wit host/wasm/sandbox host/wire host/dns/model host/dns/connections tests/conformance tests/vendors
-           tests/oracle""",
+        """plugins wit host/wasm/sandbox host/wire host/dns/model host/dns/steering/src/connections*
+           tests/conformance tests/vendors tests/oracle""",
         also="binary(=conformance) | binary(=provider) | binary(=server)",
         needs=(VENDOR_SDKS, GO_PLUGINS),
     ),
@@ -173,7 +174,11 @@ OTHERS = [
         within=OWN_NETWORK,
     ),
     python("clients", "docs/openapi.json docs/http.md docs/upgrade.md", install="tests/clients/setup.sh"),
-    python("gateways", "host/cli/gateways host/api/client host/dns/records docs/gateways.md"),
+    python(
+        "gateways",
+        """host/cli/commands/src/gateways* host/api/types/src/client* host/dns/steering-store/src/records*
+           docs/gateways.md""",
+    ),
     python(
         "monitoring",
         "examples/monitoring host/status/troubles host/base/types host/*metrics.rs host/*telemetry.rs",

@@ -14,6 +14,13 @@ use crate::journal::Journal;
 /// Dependencies whose messages the daemon reports in its own words. Their errors still show.
 const QUIET: &str = "openraft=error,chunked_wal=error,raft_log=error,sled=error";
 
+/// The crates that have logged in earlier releases, and the modules that they are now. Directives may name either.
+const FORMER_CRATES: [(&str, &str); 3] = [
+    ("portolan_connections", "portolan_steering::connections"),
+    ("portolan_line_data", "portolan_steering::line_data"),
+    ("portolan_monitor", "portolan_steering::monitor"),
+];
+
 /// What is written to stderr, and how.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -53,7 +60,15 @@ impl LogOptions {
 /// The directives of `log.level`, after those that quiet some modules. A directive that names such a module wins.
 pub fn filter(level: &str) -> Result<EnvFilter, ParseError> {
     let spans = portolan_trace::TARGET;
+    let level = Vec::from_iter(level.split(',').map(with_present_target)).join(",");
     EnvFilter::builder().parse(format!("{QUIET},{spans}=off,{level}"))
+}
+
+fn with_present_target(directive: &str) -> String {
+    let (name, rest) =
+        directive.split_at(directive.find([':', '[', '=']).unwrap_or(directive.len()));
+    let former = FORMER_CRATES.iter().find(|it| it.0 == name.trim_start());
+    format!("{}{rest}", former.map_or(name, |it| it.1))
 }
 
 /// Starts logging. Only the first call in a process succeeds.
@@ -98,4 +113,26 @@ pub enum TelemetryError {
     /// Another logger is installed in this process.
     #[error("cannot start logging: {0}")]
     Taken(#[from] TryInitError),
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::{Level, enabled};
+
+    use super::*;
+
+    #[test]
+    fn a_directive_for_a_former_crate_applies_to_its_module() {
+        let level =
+            "warn,portolan_monitor=debug,portolan_connections::calls=trace,portolan_line_data";
+        let all = tracing_subscriber::registry().with(filter(level).unwrap());
+        tracing::subscriber::with_default(all, || {
+            assert!(enabled!(target: "portolan_steering::monitor::probes", Level::DEBUG));
+            assert!(!enabled!(target: "portolan_steering::monitor::probes", Level::TRACE));
+            assert!(!enabled!(target: "portolan_steering::reconciler", Level::INFO));
+            assert!(enabled!(target: "portolan_steering::connections::calls", Level::TRACE));
+            assert!(!enabled!(target: "portolan_steering::connections::queue", Level::INFO));
+            assert!(enabled!(target: "portolan_steering::line_data", Level::TRACE));
+        });
+    }
 }

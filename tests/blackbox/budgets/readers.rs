@@ -64,7 +64,7 @@ const READERS: &[(&str, Trial)] = &[
     ("", Body(DIFF, || repeated(STATE, "0,", "0]}}}}", 2), "problems")),
     ("", Body("PUT /api/v1/kv/a", || vec![0; 2 * MIB], "too_large")),
     ("", Body("PUT /api/v1/plugins/a", || vec![0; 65 * MIB], "too_large")),
-    ("base/tables/src/workbook.rs", Body(ZONE, || empty_strings(40, 0), "100 times its size")),
+    ("dns/zone-files/src/tables/workbook.rs", Body(ZONE, || empty_strings(40, 0), "100 times its size")),
     ("", Body(ZONE, || empty_strings(12, 0), "shared strings")),
     ("", Body(ZONE, || empty_strings(20, 400_000), "shared strings")),
     ("", Body(ZONE, || repeated("name,type,value\n", ",", "", 15), "longer than 1 MiB")),
@@ -74,17 +74,17 @@ const READERS: &[(&str, Trial)] = &[
     ("dns/networks/src/archive.rs", Body(LINES, || gzip(",", 250), "100 times its size")),
     ("", Body(LINES, || repeated("", ",", "", 20), "longer than 1 MiB")),
     ("", Body(LINES, || repeated("", "x\n", "", 4), "lines are wrong")),
-    ("dns/line-data/src/download.rs", Download(|| gzip(",", 250), "100 times its size")),
+    ("dns/steering/src/line_data/download.rs", Download(|| gzip(",", 250), "100 times its size")),
     ("api/console/src/form/read.rs", Body("POST /ui/sign-in", || vec![b'&'; 30 * MIB], "")),
     ("clusters/engine/src/link/limited.rs", Node("$2000000000\r\n", "v")),
-    ("api/client/src/link.rs", Answer("status --server URL", ENDLESS, "longer than 512 MiB")),
+    ("api/types/src/client/link.rs", Answer("status --server URL", ENDLESS, "longer than 512 MiB")),
     ("", Answer("status --server URL", "HTTP/1.1 500 No\r\nconnection: close\r\n\r\n", "500")),
     ("cli/commands/src/plugin/download.rs", Elsewhere("a_download_needs_a_digest_stays_on_https_and_has_a_limit")),
-    ("base/text/src/read.rs portolan/src/layers.rs", Read("config check --config FILE", None, "larger than 1 MiB")),
-    ("base/text/src/secret.rs", Read("status --token-file FILE", None, "larger than 1 MiB")),
-    ("api/client/src/authority.rs", Read("status --ca FILE", None, "larger than 4 MiB")),
+    ("base/types/src/text/read.rs portolan/src/layers.rs", Read("config check --config FILE", None, "larger than 1 MiB")),
+    ("base/types/src/text/secret.rs", Read("status --token-file FILE", None, "larger than 1 MiB")),
+    ("api/types/src/client/authority.rs", Read("status --ca FILE", None, "larger than 4 MiB")),
     ("cli/commands/src/kv.rs", Read("kv set a --file FILE", None, "larger than 64 MiB")),
-    ("cli/session/src/input.rs", Read("kv txn FILE", None, "larger than 64 MiB")),
+    ("cli/commands/src/session/input.rs", Read("kv txn FILE", None, "larger than 64 MiB")),
     ("cli/commands/src/dns/zone_file/import.rs", Read("dns zone import example.com FILE", None, "larger than 64 MiB")),
     ("cli/commands/src/dns/zone_file/included.rs",
      Read("dns zone import example.com FILE", Some(|| b"$INCLUDE /dev/zero\n".into()), "not a regular file")),
@@ -94,28 +94,28 @@ const READERS: &[(&str, Trial)] = &[
     ("", Read("diff FILE", Some(|| repeated(r#"{"a":["#, "0,", "0]}", 20)), "lines and values")),
     ("wasm/sandbox/src/signers.rs", Read("plugin install FILE", None, "larger than 256 MiB")),
     ("cli/authoring/src/account.rs cli/authoring/src/component.rs portolan/src/plugins.rs portolan/src/signing.rs
-      wasm/index/src/directory.rs", Read("plugin inspect FILE", None, "larger than 256 MiB")),
+      cli/commands/src/plugin_index/directory.rs", Read("plugin inspect FILE", None, "larger than 256 MiB")),
     ("wasm/sandbox/src/guard.rs", Elsewhere("a_slow_or_compressed_response_ends_its_request")),
     ("wasm/sandbox/src/compiler.rs wasm/sandbox/src/compiler/child.rs",
      Elsewhere("a_component_that_takes_too_much_to_compile_ends_its_compiler_alone")),
     ("base/tls/src/files.rs base/tls/src/public.rs cli/authoring/src/recording.rs cli/commands/src/pem_files.rs
-      cli/commands/src/plugin/index.rs cli/commands/src/plugin/search.rs cli/session/src/contexts.rs
+      cli/commands/src/plugin/index.rs cli/commands/src/plugin/search.rs cli/commands/src/session/contexts.rs
       dns/nameserver/src/lines_file.rs portolan/src/keys.rs group/consensus/src/directory/key_file.rs",
-     Own("they read through base/text/src/read.rs")),
+     Own("they read through base/types/src/text/read.rs")),
     ("base/outbound/src/dns.rs dns/nameserver/src/wire.rs dns/nameserver/src/serve/tcp.rs wasm/sandbox/src/guard/dns.rs",
      Own("the length of a DNS message has 16 bits")),
-    ("cli/demo/src/clients/visitor.rs cli/gateways/src/server.rs dns/health/src/check/prober/request.rs
-      cli/demo/src/input.rs clusters/engine/src/link/socket.rs dns/health/src/detect/command.rs
+    ("cli/commands/src/demo/clients/visitor.rs cli/commands/src/gateways/server.rs dns/health/src/check/prober/request.rs
+      cli/commands/src/demo/input.rs clusters/engine/src/link/socket.rs dns/health/src/detect/command.rs
       dns/health/src/detect/sources.rs status/alerts/src/sender.rs wasm/sandbox/src/guard/tunnel/connect.rs
       wasm/sandbox/src/guard/tunnel/socks.rs",
      Own("they read a short beginning, and no more")),
-    ("api/client/src/stream.rs cli/commands/src/backup.rs cli/demo/src/proxy.rs", Own("they pass each piece on")),
-    ("cli/commands/src/plugin/oci/login.rs cli/demo/src/directory.rs cli/session/src/terminal.rs
+    ("api/types/src/client/stream.rs cli/commands/src/backup.rs cli/commands/src/demo/proxy.rs", Own("they pass each piece on")),
+    ("cli/commands/src/plugin/oci/login.rs cli/commands/src/demo/directory.rs cli/commands/src/session/terminal.rs
       dns/health/src/detect/interface.rs dns/verify/src/delegation.rs",
      Own("they read the system, or a program or the terminal of the user")),
-    ("api/console/src/api.rs cli/demo/src/servers.rs dns/steering/src/survivor/memory_file.rs group/access/src/first.rs
+    ("api/console/src/api.rs cli/commands/src/demo/servers.rs dns/steering/src/survivor/memory_file.rs group/access/src/first.rs
       group/consensus/src/certificates/files.rs group/consensus/src/directory/mod.rs group/store/src/checkpoint/rows.rs
-      group/store/src/log/codec.rs group/store/src/log/inventory.rs group/store/src/log/tail.rs group/transport/src/frame.rs
+      group/store/src/log/codec.rs group/store/src/log/inventory.rs group/store/src/log/tail.rs group/consensus/src/transport/frame.rs
       portolan/src/extract.rs wasm/included/src/lib.rs wasm/sandbox/src/cache.rs wasm/trust/src/component_store.rs",
      Own("they read what Portolan has written")),
 ];

@@ -1,6 +1,6 @@
 //! A typed client of the HTTP API, for the command line and the gateways.
 //!
-//! A [`Client`] sends the calls of `portolan-api-types` to any member, and gives a [`Reply`].
+//! A [`Client`] sends a [`Call`](crate::Call) to any member, and gives a [`Reply`].
 //!
 //! * `members`: which of several members gets a request, and when the next one gets it again. `link` reaches one.
 //! * `stream`: events, from a member that still has a leader.

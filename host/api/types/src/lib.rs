@@ -1,6 +1,7 @@
 //! The requests and answers of the HTTP API, for the server and its clients alike.
 //!
 //! Each module has the types of one domain, and a function for each operation, which gives a [`Call`].
+//! [`client`] sends calls to a group.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,6 @@
 //! The few types that every domain uses, so that none has to import the Raft group for them.
+//!
+//! [`text`] and [`secret_file`] read files as people save them. [`address`] tells public addresses from special ones.
 
 #![forbid(unsafe_code)]
 

@@ -5,6 +5,12 @@
 //! ClientCommand ──> Session ──> HTTP ──> a member's API
 //!                      └──────> tables for people, JSON for programs
 //! ```
+//!
+//! * [`session`]: what all commands share: contexts, calls, tables and errors.
+//! * [`apply`], [`sites`], [`demo`]: the whole desired state; whole sites; two sites on loopback.
+//! * `maintenance`: drains of nodes, and rolling restarts. `gateways`: external-dns and ACME, as desired records.
+//! * [`plugin_index`]: signed lists of plugins.
+//! * Each other module has the commands of its name.
 
 #![allow(clippy::disallowed_methods, reason = "commands run in real time")]
 #![forbid(unsafe_code)]

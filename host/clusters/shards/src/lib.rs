@@ -3,12 +3,21 @@
 //! not in cluster mode.
 //!
 //! The desired topology of a cluster is a document in the store's `shards` space ([`Cluster`]). Every change
-//! to it is a pure function of `portolan-cluster-model`, and is committed before any node learns of it. An engine
+//! to it is a pure function of `model`, and is committed before any node learns of it. An engine
 //! ([`portolan_engine`]) talks to the nodes, and a policy ([`Policies`]) proposes which slots to move.
 //!
 //! [`Shards`] is the service that answers requests. [`Controller`] is the background work of the leader: it probes
 //! all nodes, repairs their topology, replaces masters, carries out migrations, and balances clusters. Both use
 //! `store` for the documents, which a [`Group`] replicates, and `nodes` for the servers.
+//!
+//! These modules are pure:
+//!
+//! * `model`: a cluster, its shards and nodes, and their changes. `placement`: where nodes stand.
+//! * `probed`: a shard together with the answers of its nodes.
+//! * `survey`, `outlook`, `evacuation`: which replicas take over when a site is left, and what its return restores.
+//! * `migration`, `events`: the queue and the journal of a cluster.
+//! * `options`, `automatic`: what operators set.
+//! * `names`, `keys`, `sealed`: the names of clusters, their keys in the store, and the secrets in their documents.
 //!
 //! The crate depends on the engines, the store (`portolan-consensus`) and the plugin host
 //! (`portolan-sandbox`), but not on the DNS side. A DNS service that follows a cluster uses the port

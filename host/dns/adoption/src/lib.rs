@@ -5,7 +5,7 @@
 //!   `readings` keeps what was read for them, and `managed` which of it is owned.
 //! * `adopt`: makes existing record sets desired and owned. `candidates` says which may be (pure), and the planner
 //!   proves that no write follows.
-//! * `conversion`: turns a name into the service that `portolan-proposals` proposes.
+//! * `conversion`: turns a name into the service that `proposals` proposes.
 
 #![forbid(unsafe_code)]
 

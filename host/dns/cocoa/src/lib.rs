@@ -8,8 +8,7 @@
 //! | service (`cocoaManagedService`) | a service; the nodes that list it are the sites at which it runs |
 //! | platform (`cloudPlatformInfo`) | a provider binding: `Ali` is the plugin `alidns` |
 //!
-//! The wire format is in `portolan-cocoa-wire`.
-//!
+//! * [`wire`]: the format of the contract, field by field.
 //! * `vocabulary`: platforms, lines and network types.
 //! * `contract_data`: what the contract has and a site lacks, stored next to the site as it was received.
 //! * `snapshot` → `convert` → `act`: reads the current state, computes the result of a push (pure), and

@@ -8,7 +8,7 @@
 //! | `wanted/<zone>/<name>` | `DesiredSets`: the desired record sets at a name | operators |
 //! | `ours/<copy>/<name>` | `OwnedSets`: the owned record sets at a name | the leader |
 //! | `history/<zone>` | `History`: the last changes at the providers | the leader, and the members of sites in survivor mode |
-//! | `change/<zone>/<time>-<random>`, `change-part/…`, `change-start/<zone>` | what people changed; kept by `portolan-changes`, from feature level 2 | with each change; the leader deletes them |
+//! | `change/<zone>/<time>-<random>`, `change-part/…`, `change-start/<zone>` | what people changed; kept by steering's `changes`, from feature level 2 | with each change; the leader deletes them |
 //! | `status/<copy>` | `ZoneStatus`: the state of the zone at one provider | the leader |
 //! | `findings/<copy>` | `Findings`: the names that are not answered as desired; from feature level 2 | the leader |
 //! | `site/<code in lower case>` | `Site` | operators |
@@ -28,7 +28,7 @@
 //! | `survivor/<zone>` | `MergedActions`: what sites did without a quorum | those sites' members |
 //! | `apply/<zone>`, `apply/` | `ApplyRequest`: start a round now, of one zone or of all | operators |
 //! | `webhook/<name>`, `alarms/<webhook>` | webhooks, and what was reported to them; kept by `portolan-troubles` | operators, the leader |
-//! | `line-source/<name>`, `line-chunk/…` | imported line data; kept by `portolan-line-data` | operators, the leader |
+//! | `line-source/<name>`, `line-chunk/…` | imported line data; kept by steering's `line_data` | operators, the leader |
 //! | `contract` | what a `/v1` node has and a site lacks; kept by `portolan-cocoa` | pushes over `/v1` |
 //! | `events` | the journal of sites and lines | the leader, operators |
 //!

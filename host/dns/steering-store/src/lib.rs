@@ -1,5 +1,5 @@
 //! What steering stores, and typed access to it. [`keys`] lists all documents. The options and the error
-//! of steering are here too, because all of its parts need them.
+//! of steering are here too, because all of its parts need them. [`records`] has the edits and the search of record sets.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! A zone's desired record sets: as requests give them, how they are changed, and how they are found. The crate does
+//! A zone's desired record sets: as requests give them, how they are changed, and how they are found. The module does
 //! no I/O; `portolan-steering` reads and writes the store.
 //!
 //! * `spec`, `value`: record sets in requests, and their checks.

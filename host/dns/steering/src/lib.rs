@@ -7,10 +7,14 @@
 //! * `planner`: reads a zone, and plans its changes.
 //! * `survivor`: [`SurvivorSupervisor`] keeps lines served while the group has no quorum.
 //! * `catalogue`: [`Catalogue`] validates and stores the desired state: bindings, records, sites and services.
+//! * [`monitor`]: [`HealthMonitor`] probes sites; on the leader it decides what is up, and who serves the lines.
+//! * [`policies`]: asks the steering policies of services for their advice.
+//! * [`changes`]: records who changed what in a zone, and plans a revert.
+//! * [`line_data`]: [`LineData`] keeps the imported networks of lines.
+//! * [`connections`]: paces the calls of providers.
 //!
-//! [`HealthMonitor`], of `portolan-monitor`, probes sites; on the leader it decides what is up, and who serves the lines.
 //! The catalogue, the health monitor and the reconciler pass their results to one another through the store
-//! (`portolan-steering-store`), and call providers through `portolan-connections`.
+//! (`portolan-steering-store`).
 //!
 //! The crates below make the decisions: `portolan-dns` has the DNS types and the plan of a zone, `portolan-lines`
 //! decides who serves which line, `portolan-health` has checks and verdicts, and `portolan-survivor` the protocol of

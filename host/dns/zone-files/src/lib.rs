@@ -8,6 +8,7 @@
 //! * `import`: the whole way above; `export`: the way back.
 //! * `read`: tells the format of a file. `zone_file`, `table`, `json` and `route53` read one each, into `file_records`,
 //!   with the remarks of `note`.
+//! * [`tables`]: CSV, xlsx and xls as rows of cells.
 //! * `sets`: the desired record sets of a zone; `merge` adds those of a file, and `diff` compares two states.
 
 #![forbid(unsafe_code)]

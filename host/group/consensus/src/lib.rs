@@ -2,7 +2,7 @@
 //!
 //! [`Member`] is this daemon's member of the group. It reads ([`Member::get`], [`Member::scan`]), writes
 //! ([`Member::txn`]) and watches ([`Member::watch`]), and forwards what only the leader can do. An acknowledged write
-//! is on the disks of a majority. `portolan-store` has the log and the state, and `portolan-transport` carries frames.
+//! is on the disks of a majority. `portolan-store` has the log and the state.
 //!
 //! | Folder | Job | Entry |
 //! |---|---|---|
@@ -16,6 +16,7 @@
 //! | `upgrade` | lets two releases work together | [`Versions`], [`Feature`] |
 //! | `monitor` | metrics, and the view of the group | [`GroupView`], [`MetricsView`] |
 //! | `peers` | messages between members | [`Member::ask`], [`Member::serve_peer`] |
+//! | `transport` | frames over a connection to another member | |
 //! | `directory` | the member's identity on disk | [`key_file`] |
 //! | `offline` | work on a stopped directory | [`Founding`], [`Recovery`], [`Restoration`], [`Relocation`] |
 //!

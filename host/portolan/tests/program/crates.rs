@@ -1,4 +1,4 @@
-//! The daemon's crates: each names only crates below it.
+//! The daemon's crates: each imports only from its own folder and from those below it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,22 +6,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// The crates under `host`, from the top down. A crate may import those that come after it.
-const CRATES: &str = "
-    portolan
-    cli/demo cli/sites cli/apply cli/state-files cli/authoring cli/commands cli/maintenance cli/gateways cli/session
-    api/http api/client api/types api/desired api/console api/sentinel api/listener
-    status/search status/troubles status/alerts
-    sites/control sites/traffic sites/data sites/model
-    dns/zone-files
-    dns/adoption dns/cocoa dns/cocoa-wire dns/steering dns/monitor dns/policies dns/connections dns/changes dns/records dns/steering-store
-    dns/proposals dns/lines dns/verify dns/health dns/survivor dns/nameserver dns/dnssec dns/line-data dns/networks dns/model
-    clusters/shards clusters/model clusters/engine
-    wasm/included wasm/index wasm/trust wasm/sandbox
-    group/kv group/access group/backup group/keyring group/consensus group/store group/memtable group/transport
-    wire/rdata wire/tsig wire/credentials
-    base/outbound base/tls base/seal base/trace base/tables base/secret-file base/text base/address base/types
-    histogram";
+/// The folders under `host`, from the top down. A crate may import from its own and from those after it.
+const FOLDERS: &str = "portolan cli api status sites dns clusters wasm group wire base histogram";
 
 /// A crate under `host`.
 struct Crate {
@@ -64,8 +50,12 @@ fn crates() -> BTreeMap<String, Crate> {
 }
 
 fn rank(name: &str) -> usize {
-    let rank = CRATES.split_whitespace().position(|known| known == name);
-    rank.unwrap_or_else(|| panic!("{name} has no place: put it into the list of this test"))
+    let rank = FOLDERS
+        .split(' ')
+        .position(|folder| name.split('/').next() == Some(folder));
+    rank.unwrap_or_else(|| {
+        panic!("the folder of {name} has no place: put it into the list of this test")
+    })
 }
 
 #[test]
@@ -74,7 +64,7 @@ fn imports_run_down_and_dns_does_not_know_clusters() {
         let own = rank(&name);
         for import in &it.imports {
             let crosses = name.starts_with("dns/") && import.starts_with("clusters/");
-            assert!(own < rank(import) && !crosses, "{name} imports {import}");
+            assert!(own <= rank(import) && !crosses, "{name} imports {import}");
         }
     }
 }

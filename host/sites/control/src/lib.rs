@@ -11,6 +11,7 @@
 //! * `stalls`: every voter times how long a plan keeps shards from taking writes.
 //! * `catalogue`: hooks, their credentials, and windows. `caller` sends the requests of hooks.
 //! * `store`: the documents.
+//! * [`traffic`], [`data`]: the two ports, on DNS steering and on the clusters.
 
 #![forbid(unsafe_code)]
 

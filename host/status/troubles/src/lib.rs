@@ -8,6 +8,7 @@
 //! * `expected`: the outages at an evacuated site, which are no trouble.
 //! * `gauges`: the number of troubles, for Prometheus.
 //! * `debounce` → `notifier`: the troubles that have lasted, sent to the `webhooks`. `site_alarms` times those of whole sites.
+//! * [`search`]: one search across all domains.
 //!
 //! A new kind of trouble needs a line in [`portolan_types::TroubleKind`], and a message where it is found.
 

@@ -14,7 +14,7 @@
 //! every member can connect ([`crate::Tls`]), they are in clear, and begin with an HTTP/1.1 upgrade at
 //! [`crate::PEER_PATH`].
 //!
-//! The crate `portolan-transport` carries the frames. [`message`] has the requests and replies, and [`answer`] what
+//! `transport` carries the frames. [`message`] has the requests and replies, and [`answer`] what
 //! replies are wrapped in. [`link`] is the client side, with its [`connection`]; [`server`] is the server side.
 //! [`network`] is the adapter for openraft, and [`piggyback`] saves some of its messages. [`rpc`] carries the
 //! requests of other crates.
