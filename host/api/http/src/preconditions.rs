@@ -1,18 +1,14 @@
 //! `If-Match` and `If-None-Match` (RFC 9110, 13.1). The `ETag` of a document is its revision, in quotes.
 
-use std::time::Duration;
-
 use axum::extract::FromRequestParts;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use portolan_consensus::Revision;
-use tokio::time::Instant;
+use portolan_consensus::documents::Contention;
 
 use crate::ApiError;
 use crate::openapi::{Argument, Operation};
 
-/// How long a change is tried again because others change the document between the check and the write.
-const CONTENDS_FOR: Duration = Duration::from_secs(5);
 /// What both headers look like.
 const PATTERN: &str = r#"^(\*|(W/)?"[!#-~]*"(, ?(W/)?"[!#-~]*")*)$"#;
 
@@ -117,7 +113,7 @@ impl Preconditions {
             (Some(Tags::Of(revisions)), None) if revisions.len() == 1 => Some(Some(revisions[0])),
             _ => None,
         };
-        let began = Instant::now();
+        let mut contention = Contention::default();
         loop {
             let expected = match exactly {
                 Some(expected) => expected,
@@ -130,7 +126,7 @@ impl Preconditions {
                 }) if exactly.is_none() => {}
                 settled => return settled,
             }
-            if began.elapsed() > CONTENDS_FOR {
+            if !contention.may_retry().await {
                 let text = "others keep changing it; nothing was changed: try again";
                 return Err(ApiError::new(
                     StatusCode::CONFLICT,

@@ -160,6 +160,7 @@ impl From<DocumentError> for SteeringError {
     fn from(error: DocumentError) -> Self {
         match error {
             DocumentError::Unreadable { key, message } => Self::Document { key, message },
+            DocumentError::Changed(message) => Self::Precondition(message),
             DocumentError::Store(error) => Self::Store(error),
         }
     }

@@ -70,21 +70,6 @@ impl Catalogue {
     }
 }
 
-/// Checks that a document is at the revision that the request named, if it named one ([`Revision::ZERO`]: the
-/// document must not exist).
-pub fn check_revision(
-    what: &str,
-    named: Option<Revision>,
-    actual: Revision,
-) -> Result<(), SteeringError> {
-    match named {
-        Some(named) if named != actual => Err(SteeringError::Precondition(format!(
-            "{what} is at revision {actual}, not {named}: somebody changed it meanwhile; read it again"
-        ))),
-        _ => Ok(()),
-    }
-}
-
 /// Refuses a field that members of the previous release cannot read.
 fn check_level(member: &Member, field: &str, is_set: bool) -> Result<(), SteeringError> {
     let feature = match field {

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use portolan_consensus::documents::{DocumentError, Stored, guarded_put, until_settled};
+use portolan_consensus::documents::{
+    DocumentError, Stored, check_revision, guarded_put, until_settled,
+};
 use portolan_consensus::{Consistency, Error as StoreError, Feature, Revision, Space, Txn};
 use portolan_types::now_ms;
 use schemars::JsonSchema;
@@ -277,9 +279,7 @@ impl Access {
                 .member
                 .get(Space::System, &key, Consistency::Linearizable);
             let old = old.await?.map_or(Revision::ZERO, |record| record.modified);
-            if expected.is_some_and(|expected| expected != old) {
-                return Err(AccessError::Changed(name.to_owned()));
-            }
+            check_revision(format!("the role {name}"), expected, old)?;
             let txn = guarded_put(&key, old, &role);
             Ok::<_, AccessError>(self.documents.commit(txn).await?)
         });

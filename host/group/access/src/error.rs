@@ -90,11 +90,6 @@ pub enum AccessError {
         "the scope `sites` needs this release on all members; finish the upgrade, and try again"
     )]
     Upgrading,
-    /// The role does not have the revision that the request expects.
-    #[error(
-        "the role {0} is not as the request expects: it was created or changed in the meantime"
-    )]
-    Changed(String),
     /// The store refused or did not answer.
     #[error(transparent)]
     Document(#[from] DocumentError),

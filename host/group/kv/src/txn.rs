@@ -1,13 +1,12 @@
 //! Transactions: compare, then one list of steps or the other, all at one revision.
 
 use std::collections::HashSet;
-use std::time::Duration;
 
 use bytes::Bytes;
+use portolan_consensus::documents::Contention;
 use portolan_consensus::{
     Consistency, Error as StoreError, Key, Record, Revision, Space, State, Txn,
 };
-use tokio::time::Instant;
 
 use crate::error::KvError;
 use crate::item::Item;
@@ -18,8 +17,6 @@ use crate::lease::{LeaseId, lease_of};
 pub const MAX_STEPS: usize = 128;
 /// The most bytes of values that one transaction returns.
 const MAX_READ: usize = 16 << 20;
-/// How long a transaction is decided anew because others change what it reads.
-const CONTENDS_FOR: Duration = Duration::from_secs(5);
 
 /// If all comparisons hold, the steps of `then` happen, otherwise those of `otherwise`.
 #[derive(Debug, Clone, Default)]
@@ -76,17 +73,18 @@ impl Kv {
     /// [`KvError::Invalid`], [`KvError::NoLease`] and [`KvError::Contended`] have changed nothing. And the store's.
     pub async fn transact(&self, transaction: &Transaction) -> Result<Outcome, KvError> {
         transaction.check()?;
-        let began = Instant::now();
+        let mut contention = Contention::default();
         // The guards prove that the state was fresh enough, so a transaction that writes mostly needs one round.
         let mut consistency = Consistency::Stale;
         loop {
             let decided = transaction.decide(&self.member.state(consistency).await?);
             match decided {
                 Ok((outcome, txn)) if !txn.ops.is_empty() => match self.member.txn(txn).await {
-                    Err(StoreError::GuardFailed { key, .. }) if began.elapsed() > CONTENDS_FOR => {
-                        return Err(KvError::Contended(key));
+                    Err(StoreError::GuardFailed { key, .. }) => {
+                        if !contention.may_retry().await {
+                            return Err(KvError::Contended(key));
+                        }
                     }
-                    Err(StoreError::GuardFailed { .. }) => {}
                     committed => {
                         let revision = committed?.revision;
                         return Ok(Outcome {

@@ -5,7 +5,7 @@ mod hooks;
 mod windows;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
-use portolan_consensus::documents::{Stored, guarded_put, until_settled};
+use portolan_consensus::documents::{Stored, check_revision, guarded_put, until_settled};
 use portolan_consensus::{Revision, Txn, is_drafting};
 use portolan_site_model::{SitesError, check_name};
 use portolan_types::Document;
@@ -43,11 +43,7 @@ async fn load<D: Entry>(
         .load::<D>(&D::key(name), Linearizable)
         .await?;
     let revision = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
-    if if_match.is_some_and(|expected| expected != revision) {
-        return Err(SitesError::Precondition(format!(
-            "{name} has changed since it was read: it is at revision {revision}"
-        )));
-    }
+    check_revision(name, if_match, revision)?;
     Ok(stored)
 }
 

@@ -19,9 +19,6 @@ pub enum SitesError {
     /// The present state does not allow it, and waiting does not help.
     #[error("{0}")]
     Conflict(String),
-    /// The document is no longer at the revision that the request named.
-    #[error("{0}")]
-    Precondition(String),
     /// It may work later without any change.
     #[error("{0}")]
     Unavailable(String),

@@ -14,18 +14,6 @@ pub enum WebhooksError {
     /// There is no webhook with this name.
     #[error("no webhook is called {}; GET /api/v1/webhooks lists them", .0.escape_debug())]
     NotFound(String),
-    /// The webhook is no longer at the revision that the request named.
-    #[error(
-        "the webhook {name} is at revision {actual}, not {expected}: somebody changed it meanwhile; read it again"
-    )]
-    Changed {
-        /// Its name.
-        name: String,
-        /// The revision that the request named.
-        expected: Revision,
-        /// The revision that it has.
-        actual: Revision,
-    },
     /// The cluster key does not open the webhook with this name.
     #[error("the webhook {0} was not sealed with this group's key; give it again")]
     OtherKey(String),

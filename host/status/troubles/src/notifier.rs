@@ -247,7 +247,12 @@ mod tests {
         webhooks.test("ops").await.unwrap();
         assert!(hook.asked().last().unwrap().line.contains("/token"));
         let stale = webhooks.put("ops", json!(view), Some(revision)).await;
-        assert!(matches!(stale, Err(WebhooksError::Changed { .. })));
+        assert!(matches!(
+            stale,
+            Err(WebhooksError::Document(
+                portolan_consensus::documents::DocumentError::Changed(_)
+            ))
+        ));
         let misspelt = json!({"url": hook.url(), "allow_private": true, "kinds": ["sight-down"]});
         let refused = webhooks.put("ops", misspelt, None).await.unwrap_err();
         assert!(refused.to_string().contains("site-down"), "{refused}");

@@ -8,7 +8,9 @@ mod plugins;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_alerts::{Condition, Message, MessageState, Sender, Webhook, WebhookView};
-use portolan_consensus::documents::{Documents, PutDocument as _, Stored, until_settled};
+use portolan_consensus::documents::{
+    Documents, PutDocument as _, Stored, check_revision, until_settled,
+};
 use portolan_consensus::{Consistency, Member, Space, Txn};
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
 use portolan_sandbox::Plugin;
@@ -97,7 +99,7 @@ impl Webhooks {
         until_settled(|| async {
             let stored = self.load(name).await?;
             let actual = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
-            check_revision(name, expected, actual)?;
+            check_revision(format!("the webhook {name}"), expected, actual)?;
             let existing = stored.map(|it| self.open(name, &it.document)).transpose()?;
             let webhook = Webhook::parse(name, body.clone(), existing.as_ref())?;
             webhook.check_kinds(TroubleKind::NAMES)?;
@@ -118,7 +120,7 @@ impl Webhooks {
     ) -> Result<(), WebhooksError> {
         until_settled(|| async {
             let actual = self.load_existing(name).await?.modified;
-            check_revision(name, expected, actual)?;
+            check_revision(format!("the webhook {name}"), expected, actual)?;
             let txn = Txn::new()
                 .guard(SPACE, key(name), actual)
                 .delete(SPACE, key(name))
@@ -220,19 +222,4 @@ pub(crate) fn alarms_key(name: &str) -> String {
 /// Binds a sealed webhook to its name. Under another name it does not open.
 fn context(name: &str) -> String {
     format!("steering/webhook/{name}")
-}
-
-fn check_revision(
-    name: &str,
-    expected: Option<Revision>,
-    actual: Revision,
-) -> Result<(), WebhooksError> {
-    match expected {
-        Some(expected) if expected != actual => Err(WebhooksError::Changed {
-            name: name.to_owned(),
-            expected,
-            actual,
-        }),
-        _ => Ok(()),
-    }
 }

@@ -7,9 +7,10 @@ use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::changes::RevertSpec;
 use portolan_api_types::dns::SiteView;
 use portolan_consensus::Revision;
+use portolan_consensus::documents::check_revision;
 use portolan_dns::ZoneName;
 use portolan_lines::{Addresses, Service};
-use portolan_steering::{ErrorKind, Services, check_revision};
+use portolan_steering::{ErrorKind, Services};
 use serde_json::Value;
 
 use crate::identity::Client;
@@ -80,7 +81,7 @@ pub(super) async fn check(
             (false, false) => hidden("service", name),
         });
     }
-    check_revision(&format!("the service {name}"), write.revision, found)?;
+    check_revision(format!("the service {name}"), write.revision, found)?;
     let service = match change {
         Change::Put(body) => Services::parse(name, body, None)?,
         Change::Patch(patch) => Services::parse(name, patch, before.as_ref())?,

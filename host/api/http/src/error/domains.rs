@@ -75,6 +75,18 @@ impl From<StoreError> for ApiError {
     }
 }
 
+impl From<DocumentError> for ApiError {
+    fn from(error: DocumentError) -> Self {
+        match error {
+            DocumentError::Store(store) => store.into(),
+            DocumentError::Changed(text) => {
+                Self::new(StatusCode::PRECONDITION_FAILED, "changed_meanwhile", text)
+            }
+            DocumentError::Unreadable { .. } => Self::internal(error.to_string()),
+        }
+    }
+}
+
 impl From<TrustError> for ApiError {
     fn from(error: TrustError) -> Self {
         let (status, code) = match &error {
@@ -152,12 +164,7 @@ impl From<AccessError> for ApiError {
                 "unavailable",
                 error.to_string(),
             ),
-            AccessError::Changed(_) => {
-                let status = StatusCode::PRECONDITION_FAILED;
-                Self::new(status, "changed_meanwhile", error.to_string())
-            }
-            AccessError::Document(DocumentError::Store(store)) => store.into(),
-            AccessError::Document(error) => Self::internal(error.to_string()),
+            AccessError::Document(error) => error.into(),
         }
     }
 }
@@ -242,13 +249,11 @@ impl From<SteeringError> for ApiError {
 impl From<SitesError> for ApiError {
     fn from(error: SitesError) -> Self {
         let (status, code) = match error {
-            SitesError::Store(DocumentError::Store(store)) => return store.into(),
+            SitesError::Store(error) => return error.into(),
             SitesError::Invalid { at, message } => return Self::invalid(message).at(at),
             SitesError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
             SitesError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
-            SitesError::Precondition(_) => (StatusCode::PRECONDITION_FAILED, "changed_meanwhile"),
             SitesError::Unavailable(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
-            SitesError::Store(_) => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
         };
         Self::new(status, code, error.to_string())
     }
@@ -257,14 +262,13 @@ impl From<SitesError> for ApiError {
 impl From<DnssecError> for ApiError {
     fn from(error: DnssecError) -> Self {
         let (status, code) = match error {
-            DnssecError::Document(DocumentError::Store(store)) => return store.into(),
+            DnssecError::Document(error) => return error.into(),
             DnssecError::Invalid { at, message } => return Self::invalid(message).at(at),
             DnssecError::NotServed(_) | DnssecError::NotSigned(_) => {
                 (StatusCode::NOT_FOUND, "not_found")
             }
             DnssecError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
             DnssecError::Unavailable(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
-            DnssecError::Document(_) => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
         };
         Self::new(status, code, error.to_string())
     }
@@ -279,7 +283,6 @@ impl From<LineDataError> for ApiError {
             LineDataError::Document(error) => return SteeringError::from(error).into(),
             LineDataError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
             LineDataError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
-            LineDataError::Changed { .. } => (StatusCode::PRECONDITION_FAILED, "changed_meanwhile"),
             LineDataError::Unavailable(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
         };
         Self::new(status, code, error.to_string())
@@ -295,7 +298,6 @@ impl From<WebhooksError> for ApiError {
             WebhooksError::Steering(error) => return error.into(),
             WebhooksError::Document(error) => return SteeringError::from(error).into(),
             WebhooksError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
-            WebhooksError::Changed { .. } => (StatusCode::PRECONDITION_FAILED, "changed_meanwhile"),
             WebhooksError::OtherKey(_) => (StatusCode::CONFLICT, "conflict"),
             WebhooksError::NoKey => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
             WebhooksError::Send(_) => (StatusCode::BAD_GATEWAY, "provider"),

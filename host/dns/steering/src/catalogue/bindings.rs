@@ -15,7 +15,7 @@ use std::sync::Arc;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Feature;
 use portolan_consensus::Space;
-use portolan_consensus::documents::{Stored, until_settled};
+use portolan_consensus::documents::{Stored, check_revision, until_settled};
 use portolan_dns::{BindingName, DnsProvider, ProviderError, ZoneName};
 use portolan_sandbox::{Access, BindingLimits, HostGrant, Proxy, RotatingCredentials};
 use portolan_steering_store::{
@@ -34,7 +34,7 @@ pub use self::access::{GRANT_FIELDS, changed_grant};
 pub use self::check::AccountZones;
 use self::credentials::{SET, seal_client_key, seal_credentials, seal_proxy_login};
 use self::served::{check_zones, claim_zone, release_zone};
-use super::{check_revision, input};
+use super::input;
 use crate::connections::Connections;
 
 /// A binding, as a request gives it.
@@ -274,7 +274,7 @@ impl Bindings {
         named: Option<Revision>,
     ) -> Result<Option<Stored<Binding>>, SteeringError> {
         let current = self.store.load_binding(name, Linearizable).await?;
-        check_revision(&format!("provider {name}"), named, revision_of(&current))?;
+        check_revision(format!("provider {name}"), named, revision_of(&current))?;
         Ok(current)
     }
 

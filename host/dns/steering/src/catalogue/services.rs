@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
-use portolan_consensus::documents::{Stored, encode, until_settled};
+use portolan_consensus::documents::{Stored, check_revision, encode, until_settled};
 use portolan_consensus::{Space, Txn};
 use portolan_dns::{Desired, DnsProvider as _, LineCode, RecordKey, ServiceName, SiteCode};
 use portolan_lines::Service;
@@ -28,7 +28,7 @@ pub use self::page::{ServicePage, ServiceQuery};
 pub use self::view::{OwnerView, ServiceView};
 use super::conflicts::{LEAVE_THE_LINE, check_hosts_of, may_write, record_of};
 use super::lines::check_lines;
-use super::{check_level, check_revision, input};
+use super::{check_level, input};
 use crate::changes::record;
 use crate::connections::Connections;
 use crate::policies::Policies;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use portolan_consensus::Consistency::{self, Linearizable, Stale};
 use portolan_consensus::Space;
-use portolan_consensus::documents::{Stored, until_settled};
+use portolan_consensus::documents::{Stored, check_revision, until_settled};
 use portolan_dns::{Family, LineCode, SiteCode, ZoneName};
 use portolan_lines::{EvacuatedSite, HealthView as _, Intent, Site, SiteState, uplinks};
 use portolan_steering_store::{
@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use super::conflicts::check_host;
 use super::lines::check_lines;
-use super::{check_level, check_revision, input};
+use super::{check_level, input};
 use crate::connections::Connections;
 
 /// A site, as answers show it. Its JSON can be sent back unchanged.
@@ -271,7 +271,7 @@ impl Sites {
         named: Option<Revision>,
     ) -> Result<Option<Stored<Site>>, SteeringError> {
         let current = self.load(code).await?;
-        check_revision(&format!("the site {code}"), named, revision_of(&current))?;
+        check_revision(format!("the site {code}"), named, revision_of(&current))?;
         Ok(current)
     }
 

@@ -21,14 +21,6 @@ pub enum LineDataError {
     /// The request does not fit the state of the source.
     #[error("{0}")]
     Conflict(String),
-    /// The source is not at the revision that the request names.
-    #[error("the line source is at revision {actual}, not {expected}: read it again")]
-    Changed {
-        /// The revision in the request.
-        expected: Revision,
-        /// The revision in the store.
-        actual: Revision,
-    },
     /// The same request may succeed later.
     #[error("{0}")]
     Unavailable(&'static str),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use portolan_consensus::documents::check_revision;
 use portolan_consensus::{ClusterKey, Consistency, Member, Worker};
 use portolan_networks::{LineMatch, LineTable};
 use portolan_types::{Revision, Trouble, now_ms};
@@ -129,7 +130,7 @@ impl LineData {
         check_name(name)?;
         let spec = LineSourceSpec::parse(body)?;
         let decide = |old: Option<Source>, actual: Revision| {
-            check_revision(expected, actual)?;
+            check_revision("the line source", expected, actual)?;
             let mut source = old.unwrap_or_default();
             let subscription = self.subscription(name, &spec, source.subscription.as_ref())?;
             if subscription != source.subscription {
@@ -210,7 +211,8 @@ impl LineData {
     ) -> Result<(), LineDataError> {
         let decide = |old: Option<Source>, actual: Revision| {
             old.ok_or_else(|| LineDataError::NotFound(name.to_owned()))?;
-            check_revision(expected, actual).map(|()| None)
+            check_revision("the line source", expected, actual)?;
+            Ok(None)
         };
         change(&self.member, name, None, decide).await
     }
@@ -310,13 +312,6 @@ impl LineData {
         self.member.cluster_key().ok_or(LineDataError::Unavailable(
             "this member has not been given the cluster key yet, which seals URLs; ask another member",
         ))
-    }
-}
-
-fn check_revision(expected: Option<Revision>, actual: Revision) -> Result<(), LineDataError> {
-    match expected {
-        Some(expected) if expected != actual => Err(LineDataError::Changed { expected, actual }),
-        _ => Ok(()),
     }
 }
 

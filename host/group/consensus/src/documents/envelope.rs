@@ -21,6 +21,9 @@ pub enum DocumentError {
         /// What is wrong with it and what to do.
         message: String,
     },
+    /// It is not at the revision that the request has named.
+    #[error("{0}")]
+    Changed(String),
     /// The store refused or did not answer.
     #[error(transparent)]
     Store(#[from] Error),

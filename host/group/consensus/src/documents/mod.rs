@@ -2,18 +2,15 @@
 
 pub(crate) mod envelope;
 pub(crate) mod journal;
+mod race;
 
 use portolan_store::{Consistency, Record, Revision, Space, Txn};
 
 pub use portolan_types::Document;
 
 pub use crate::documents::envelope::{DocumentError, Stored, decode, encode};
-use crate::error::Error;
+pub use crate::documents::race::{Contention, LostRace, check_revision, until_settled};
 use crate::member::Member;
-
-/// How often a change is retried because another one was committed first. Each lost race means that another
-/// change went through, so even a handful is unlikely.
-const RACES: usize = 8;
 
 /// The documents of one space.
 #[derive(Clone)]
@@ -90,7 +87,7 @@ impl Documents {
     /// Commits, and returns the revision.
     ///
     /// # Errors
-    /// The store's; [`Error::GuardFailed`] when another change was committed first.
+    /// The store's; [`GuardFailed`](crate::Error::GuardFailed) when another change was committed first.
     pub async fn commit(&self, txn: Txn) -> Result<Revision, DocumentError> {
         Ok(self.member.txn(txn).await?.revision)
     }
@@ -122,38 +119,6 @@ pub(crate) fn stored<D: Document>(key: &str, record: &Record) -> Result<Stored<D
         created: record.created,
         modified: record.modified,
     })
-}
-
-/// An error that may mean that another change was committed first.
-pub trait LostRace {
-    /// Whether it means that.
-    fn is_lost_race(&self) -> bool;
-}
-
-impl LostRace for DocumentError {
-    fn is_lost_race(&self) -> bool {
-        matches!(self, Self::Store(Error::GuardFailed { .. }))
-    }
-}
-
-/// Decides and commits, and starts over when another change was committed in between.
-///
-/// # Errors
-/// The attempt's own. A lost race is an error only after several in a row.
-pub async fn until_settled<T, E, F, A>(mut attempt: F) -> Result<T, E>
-where
-    E: LostRace,
-    // Not `AsyncFnMut`: its future cannot be shown to be `Send`, which the API's handlers must be.
-    F: FnMut() -> A,
-    A: Future<Output = Result<T, E>>,
-{
-    let mut races = 0;
-    loop {
-        match attempt().await {
-            Err(error) if error.is_lost_race() && races < RACES => races += 1,
-            settled => return settled,
-        }
-    }
 }
 
 #[cfg(test)]
@@ -193,33 +158,5 @@ mod tests {
                 "{error}"
             );
         }
-    }
-
-    #[tokio::test]
-    async fn a_lost_race_is_run_again_but_not_for_ever() {
-        let lost = || {
-            Err::<(), _>(DocumentError::Store(Error::GuardFailed {
-                space: Space::System,
-                key: "k".into(),
-                expected: Revision(1),
-                actual: Revision(2),
-            }))
-        };
-        let mut attempts = 0;
-        let settled = until_settled(|| {
-            attempts += 1;
-            let result = if attempts < 3 { lost() } else { Ok(()) };
-            async { result }
-        });
-        settled.await.unwrap();
-        assert_eq!(attempts, 3);
-
-        let mut attempts = 0;
-        let never = until_settled(|| {
-            attempts += 1;
-            async { lost() }
-        });
-        never.await.unwrap_err();
-        assert_eq!(attempts, RACES + 1);
     }
 }

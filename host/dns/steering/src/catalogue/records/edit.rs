@@ -5,10 +5,9 @@
 //! one another.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
-use portolan_consensus::documents::{LostRace as _, Stored, encode};
+use portolan_consensus::documents::{Stored, check_revision, encode, until_settled};
 use portolan_consensus::{Space, Txn};
 use portolan_dns::{BindingName, Desired, DomainName, LineCode, ZoneName};
 use portolan_steering_store::records::{EditCounts, EditPlace, EditsSpec, NameChange, apply_edits};
@@ -18,18 +17,13 @@ use portolan_steering_store::{
 };
 use portolan_types::Revision;
 use serde_json::Value;
-use tokio::time::Instant;
 
 use super::Records;
 use crate::catalogue::conflicts::{LEAVE_THE_LINE, record_of};
 use crate::catalogue::lines::check_lines;
-use crate::catalogue::{check_level, check_revision, input};
+use crate::catalogue::{check_level, input};
 use crate::changes::Recorder;
 
-/// How long an edit is tried again because others change the same names.
-const CONTENDS_FOR: Duration = Duration::from_secs(5);
-/// How often it is tried again at least, however long each try takes.
-const RETRIES: u32 = 32;
 /// About what a stored set takes beside its contents, and what each value does. Bytes.
 const OVERHEAD: [usize; 2] = [300, 50];
 
@@ -102,7 +96,7 @@ impl Records {
         let scope = Scope::Names(edits.iter().map(|it| it.key.name.clone()).collect());
         self.check_lines(zone, "edits", lines, &scope).await?;
         let (recorder, beside) = (Recorder::new(&self.store), BTreeMap::new());
-        until_won(|| self.edit_with(zone, edits, options, &beside, &recorder)).await
+        until_settled(|| self.edit_with(zone, edits, options, &beside, &recorder)).await
     }
 
     /// Like [`edit`](Self::edit), but a lost race is an error, and lines are not checked. The guards and writes of
@@ -189,7 +183,7 @@ impl Records {
     ) -> Result<Edited, SteeringError> {
         let (zone, options) = (&read.zone, attempt.options);
         let mut revision = revision_of(&read.head);
-        check_revision(&format!("the zone {zone}"), options.revision, revision)?;
+        check_revision(format!("the zone {zone}"), options.revision, revision)?;
         let names = apply_edits(&read.desired, attempt.edits, attempt.place)?;
         for name in &names {
             self.check_change(read, name, &attempt).await?;
@@ -348,20 +342,4 @@ fn size_of_set(set: &Desired) -> usize {
         .iter()
         .map(|value| of_value + value.content.len());
     of_set + values.sum::<usize>()
-}
-
-/// Repeats an attempt that has lost a race. Each lost race means that another change went through, so [`RETRIES`]
-/// clients can change one name at the same time in a slow group, and more in a fast one.
-pub(super) async fn until_won<T, A>(attempt: impl Fn() -> A) -> Result<T, SteeringError>
-where
-    A: Future<Output = Result<T, SteeringError>>,
-{
-    let (began, mut lost) = (Instant::now(), 0);
-    loop {
-        let may_retry = lost < RETRIES || began.elapsed() < CONTENDS_FOR;
-        match attempt().await {
-            Err(error) if error.is_lost_race() && may_retry => lost += 1,
-            settled => return settled,
-        }
-    }
 }

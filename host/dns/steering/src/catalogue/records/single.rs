@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use portolan_consensus::Consistency::Stale;
+use portolan_consensus::documents::until_settled;
 use portolan_dns::{Desired, RecordKey, RecordType, ServiceName, ZoneName};
 use portolan_steering_store::records::{
     RecordSetPage, RecordSetView, SetAddress, SetFilter, SetOperation, check_tag, instead_of,
@@ -14,7 +15,7 @@ use portolan_types::Revision;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::edit::{Attempt, EditOptions, until_won};
+use super::edit::{Attempt, EditOptions};
 use super::{Records, refusals};
 use crate::catalogue::conflicts::may_write;
 use crate::catalogue::input;
@@ -111,7 +112,7 @@ impl Records {
             let asking = refusals::check_set(self, &zone, &after, before.is_none());
             timeout(ASKS_WITHIN, asking).await.unwrap_or(Ok(()))?;
         }
-        let view = match until_won(|| attempt(false)).await? {
+        let view = match until_settled(|| attempt(false)).await? {
             (_, Some(after)) => after.into(),
             (Some(before), None) => RecordSetView::deleted(before),
             (None, None) => return Err(SetOperation::not_found(&zone, &key)),

@@ -1,0 +1,127 @@
+//! Changes that meet other changes: the retries after a lost race, and the revision that a request expects.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use portolan_store::Revision;
+use tokio::time::{Instant, sleep};
+
+use crate::documents::DocumentError;
+use crate::error::Error;
+
+/// How often a change is retried at least, however long each attempt takes. Each lost race means that another change
+/// went through, so this many clients can change one key at the same time in a slow group.
+const RETRIES: u32 = 32;
+/// How long it is retried at least, so that a fast group serves more of them.
+const CONTENDS_FOR: Duration = Duration::from_secs(5);
+/// Between the later attempts. One that fails without waiting for the store must not hold its thread.
+const PAUSE: Duration = Duration::from_millis(1);
+
+/// An error that may mean that another change was committed first.
+pub trait LostRace {
+    fn is_lost_race(&self) -> bool;
+}
+
+impl LostRace for DocumentError {
+    fn is_lost_race(&self) -> bool {
+        matches!(self, Self::Store(Error::GuardFailed { .. }))
+    }
+}
+
+/// The races that one change has lost. Most changes use it through [`until_settled`].
+#[derive(Default)]
+pub struct Contention {
+    lost: u32,
+    since: Option<Instant>,
+}
+
+impl Contention {
+    /// Counts a lost race. Returns when the next attempt is due, or false if the change has to give up.
+    pub async fn may_retry(&mut self) -> bool {
+        let since = *self.since.get_or_insert_with(Instant::now);
+        self.lost += 1;
+        if self.lost <= RETRIES {
+            return true;
+        }
+        sleep(PAUSE).await;
+        since.elapsed() < CONTENDS_FOR
+    }
+}
+
+/// Decides and commits, and starts over when another change was committed in between.
+///
+/// # Errors
+/// The attempt's own. A lost race is an error only when [`Contention`] gives up.
+pub async fn until_settled<T, E, F, A>(mut attempt: F) -> Result<T, E>
+where
+    E: LostRace,
+    // Not `AsyncFnMut`: its future cannot be shown to be `Send`, which the API's handlers must be.
+    F: FnMut() -> A,
+    A: Future<Output = Result<T, E>>,
+{
+    let mut contention = Contention::default();
+    loop {
+        let error = match attempt().await {
+            Err(error) if error.is_lost_race() => error,
+            settled => return settled,
+        };
+        if !contention.may_retry().await {
+            return Err(error);
+        }
+    }
+}
+
+/// Checks that a document is at the revision that a request has named, if it has named one. At [`Revision::ZERO`],
+/// the document must not exist.
+pub fn check_revision(
+    what: impl Display,
+    named: Option<Revision>,
+    actual: Revision,
+) -> Result<(), DocumentError> {
+    match named.filter(|it| *it != actual) {
+        Some(named) => Err(DocumentError::Changed(format!(
+            "{what} is at revision {actual}, not {named}: somebody changed it meanwhile; read it again"
+        ))),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_store::Space;
+
+    use super::*;
+
+    /// How many attempts were made and how long they took, if each takes `each` and the first `losses` lose.
+    async fn contend(losses: u32, each: Duration) -> (bool, u32, Duration) {
+        let (began, mut attempts) = (Instant::now(), 0);
+        let settled = until_settled(|| {
+            attempts += 1;
+            let lost = DocumentError::Store(Error::GuardFailed {
+                space: Space::System,
+                key: "k".into(),
+                expected: Revision(1),
+                actual: Revision(2),
+            });
+            let result = if attempts > losses { Ok(()) } else { Err(lost) };
+            async move {
+                sleep(each).await;
+                result
+            }
+        });
+        let has_won = settled.await.is_ok();
+        (has_won, attempts, began.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lost_race_is_run_again_but_not_for_ever() {
+        assert_eq!(contend(2, Duration::ZERO).await, (true, 3, Duration::ZERO));
+        assert!(contend(1_000, Duration::ZERO).await.0);
+
+        let (has_won, _, took) = contend(u32::MAX, Duration::ZERO).await;
+        assert_eq!((has_won, took), (false, CONTENDS_FOR));
+
+        let (has_won, attempts, _) = contend(u32::MAX, CONTENDS_FOR).await;
+        assert_eq!((has_won, attempts), (false, RETRIES + 1));
+    }
+}
