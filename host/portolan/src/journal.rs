@@ -53,7 +53,7 @@ impl<S: Subscriber> Layer<S> for Journal {
             Level::INFO => "6",
             _ => "7",
         };
-        let mut entry = Entry::default();
+        let mut entry = JournalEntry::default();
         event.record(&mut entry);
         let message = std::mem::take(&mut entry.message);
         entry.add("MESSAGE", &message);
@@ -68,12 +68,12 @@ impl<S: Subscriber> Layer<S> for Journal {
 }
 
 #[derive(Default)]
-struct Entry {
+struct JournalEntry {
     message: String,
     fields: Vec<u8>,
 }
 
-impl Entry {
+impl JournalEntry {
     /// Each value has its length before it, so it may have line breaks.
     fn add(&mut self, name: &str, value: &str) {
         let length = (value.len() as u64).to_le_bytes();
@@ -82,7 +82,7 @@ impl Entry {
     }
 }
 
-impl Visit for Entry {
+impl Visit for JournalEntry {
     fn record_str(&mut self, field: &Field, value: &str) {
         if field.name() == "message" {
             return self.message.insert_str(0, value);

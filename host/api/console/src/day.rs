@@ -16,12 +16,12 @@ const BOTTOM: u64 = 95;
 
 #[derive(Deserialize)]
 struct Day {
-    latencies: Vec<Step>,
+    latencies: Vec<DayStep>,
     outages: Vec<Outage>,
 }
 
 #[derive(Deserialize)]
-struct Step {
+struct DayStep {
     from_ms: u64,
     latency_ms: u64,
 }

@@ -11,13 +11,16 @@ use portolan_steering_store::{SetEdit, set_tag};
 use crate::error::DesiredError;
 use crate::plan::SetDiff;
 use crate::state::Context;
-use crate::steps::{Action, Step};
+use crate::steps::{Action, ActionGroup};
 
 /// From this size, a transaction takes no further step. The store accepts several times as much, but others would wait.
 const BATCH_BYTES: u64 = 1 << 20;
 
 /// Each step is taken wholly or not at all, and only if what it changes is still as the plan has seen it.
-pub(crate) async fn commit(context: &Context<'_>, steps: &[Step<'_>]) -> Result<(), DesiredError> {
+pub(crate) async fn commit(
+    context: &Context<'_>,
+    steps: &[ActionGroup<'_>],
+) -> Result<(), DesiredError> {
     let recorder = Recorder::new(&context.state.steering.store);
     let mut taken = 0;
     while let Some(step) = steps.get(taken) {
@@ -29,8 +32,8 @@ pub(crate) async fn commit(context: &Context<'_>, steps: &[Step<'_>]) -> Result<
         taken += count.map_err(|cause| match taken {
             0 => cause,
             _ => DesiredError::Interrupted {
-                done: steps[..taken].iter().map(Step::changes).sum(),
-                total: steps.iter().map(Step::changes).sum(),
+                done: steps[..taken].iter().map(ActionGroup::changes).sum(),
+                total: steps.iter().map(ActionGroup::changes).sum(),
                 cause: Box::new(cause),
             },
         })?;
@@ -42,7 +45,7 @@ pub(crate) async fn commit(context: &Context<'_>, steps: &[Step<'_>]) -> Result<
 async fn commit_batch(
     context: &Context<'_>,
     recorder: &Recorder,
-    steps: &[Step<'_>],
+    steps: &[ActionGroup<'_>],
 ) -> Result<usize, DesiredError> {
     let draft = StoreDraft::new(context.state.steering.member().state(Linearizable).await?);
     let mut count = 0;
@@ -53,15 +56,15 @@ async fn commit_batch(
         draft.run(take(context, step)).await?;
         count += 1;
     }
-    let is_last = !steps[count..].iter().any(Step::is_batched);
+    let is_last = !steps[count..].iter().any(ActionGroup::is_batched);
     recorder.commit(draft.transaction(), is_last).await?;
     Ok(count)
 }
 
-async fn take(context: &Context<'_>, step: &Step<'_>) -> Result<(), DesiredError> {
+async fn take(context: &Context<'_>, step: &ActionGroup<'_>) -> Result<(), DesiredError> {
     for action in &step.0 {
         match action {
-            Action::Entry(change) => change.section.write(context, change).await?,
+            Action::SectionEntry(change) => change.section.write(context, change).await?,
             Action::Sets(changes, sets) => edit(context, &changes.zone, sets).await?,
         }
     }

@@ -12,7 +12,7 @@ use url::Url;
 
 use crate::gateways::GatewaySets;
 use crate::records::{RECORD_SET, WantedRecords, record_fields};
-use crate::section::{Entries, Entry, EntryChange, Rights, Section};
+use crate::section::{Entries, EntryChange, Rights, Section, SectionEntry};
 use crate::sections::{SECTIONS, TLS_KEY, domain_of};
 use crate::wanted::{Wanted, WantedEntry};
 use crate::wire::{StateChange, StateDiff, StateProblem, UnlistedEntries};
@@ -95,7 +95,7 @@ struct Planner<'a> {
     prune: bool,
     denial: Denial<'a>,
     named_zones: BTreeSet<String>,
-    /// What is deleted, as [`Entry::users`] names it.
+    /// What is deleted, as [`SectionEntry::users`] names it.
     leaving: HashSet<String>,
     outcome: Sha256,
     /// Of the entries with secrets, whose fields do not show when those change.
@@ -118,13 +118,13 @@ impl Planner<'_> {
             return Vec::new();
         }
         let unreadable =
-            |name: &str, it: &Entry| denial(info.scope, Verb::Read, info.target(name, it));
+            |name: &str, it: &SectionEntry| denial(info.scope, Verb::Read, info.target(name, it));
         let (mut changes, mut outcome) = (Vec::new(), BTreeMap::new());
         let mut unlisted = UnlistedEntries::new(info.noun, None, 0);
         for (name, WantedEntry { path, entry }) in wanted {
             let before = stored.remove(&name);
             unlisted.total += usize::from(before.is_some());
-            let named = Entry::default();
+            let named = SectionEntry::default();
             let named = Some(&named).filter(|_| info.rights == Rights::ByName);
             let own = named
                 .or(entry.as_ref())
@@ -194,7 +194,7 @@ impl Planner<'_> {
     }
 
     /// Services belong to their zones, and files that do not name a zone may be another team's.
-    fn is_prunable(&self, section: &dyn Section, entry: &Entry) -> bool {
+    fn is_prunable(&self, section: &dyn Section, entry: &SectionEntry) -> bool {
         let info = section.info();
         let is_named = |zone: &str| self.named_zones.contains(zone);
         !info.is_settings
@@ -207,8 +207,8 @@ impl Planner<'_> {
         section: &'static dyn Section,
         name: String,
         path: Vec<String>,
-        before: Option<Entry>,
-        mut after: Entry,
+        before: Option<SectionEntry>,
+        mut after: SectionEntry,
     ) -> Option<EntryChange> {
         let info = section.info();
         let target = info.target(&name, &after);

@@ -12,7 +12,7 @@ use crate::plan::{Plan, SetDiff, ZoneChanges};
 use crate::section::EntryChange;
 use crate::sections::{SECTIONS, domain_of};
 use crate::state::Context;
-use crate::steps::{Action, Step, steps};
+use crate::steps::{Action, ActionGroup, steps};
 use crate::wanted::zones_in;
 use crate::wire::StateProblem;
 
@@ -26,7 +26,7 @@ pub(crate) async fn rehearse<'a>(
     context: &Context<'_>,
     draft: &StoreDraft,
     plan: &'a Plan,
-) -> Result<(Vec<Step<'a>>, Vec<StateProblem>), DesiredError> {
+) -> Result<(Vec<ActionGroup<'a>>, Vec<StateProblem>), DesiredError> {
     let mut rehearsal = Rehearsal {
         context,
         plan,
@@ -69,11 +69,11 @@ struct Rehearsal<'a> {
 
 impl Rehearsal<'_> {
     /// Returns whether the step works.
-    async fn take(&mut self, step: &Step<'_>) -> Result<bool, DesiredError> {
+    async fn take(&mut self, step: &ActionGroup<'_>) -> Result<bool, DesiredError> {
         let mut works = true;
         for action in &step.0 {
             works &= match action {
-                Action::Entry(change) => self.write_entry(change).await?,
+                Action::SectionEntry(change) => self.write_entry(change).await?,
                 Action::Sets(zone, sets) => self.write_sets(zone, sets.clone()).await?,
             };
         }

@@ -75,7 +75,7 @@ impl SectionInfo {
     }
 
     /// What it must cover for one entry.
-    pub(crate) fn target<'a>(&self, name: &'a str, entry: &'a Entry) -> Target<'a> {
+    pub(crate) fn target<'a>(&self, name: &'a str, entry: &'a SectionEntry) -> Target<'a> {
         match self.rights {
             Rights::Whole => Target::All,
             Rights::ByName => Target::One(name),
@@ -122,7 +122,7 @@ pub(crate) type Secrets = BTreeMap<String, SecretString>;
 
 /// One entry, as the store has it or as a request wants it.
 #[derive(Clone, Default)]
-pub(crate) struct Entry {
+pub(crate) struct SectionEntry {
     /// In the one form that is compared and exported: without defaults, in order, and with [`SET`] for secrets.
     pub(crate) fields: Fields,
     pub(crate) secrets: Secrets,
@@ -135,7 +135,7 @@ pub(crate) struct Entry {
     pub(crate) users: Vec<String>,
 }
 
-impl Entry {
+impl SectionEntry {
     /// An entry of the store whose fields may still have their secrets.
     pub(crate) fn stored(
         info: &SectionInfo,
@@ -161,7 +161,7 @@ impl Entry {
     }
 }
 
-pub(crate) type Entries = BTreeMap<String, Entry>;
+pub(crate) type Entries = BTreeMap<String, SectionEntry>;
 
 /// An entry that is created, changed or deleted.
 pub(crate) struct EntryChange {
@@ -169,8 +169,8 @@ pub(crate) struct EntryChange {
     pub(crate) name: String,
     /// Where the request has it; its section, if it is deleted.
     pub(crate) path: Vec<String>,
-    pub(crate) before: Option<Entry>,
-    pub(crate) after: Option<Entry>,
+    pub(crate) before: Option<SectionEntry>,
+    pub(crate) after: Option<SectionEntry>,
     /// The paths of the secrets that get another value.
     pub(crate) secrets: Vec<String>,
 }
@@ -243,10 +243,10 @@ pub(crate) trait Section: Sync {
         Ok(written.to_owned())
     }
 
-    /// Checks an entry by itself, and returns its [`Entry::fields`]. `given` becomes its [`Entry::written`].
+    /// Checks an entry by itself, and returns its [`SectionEntry::fields`]. `given` becomes its [`SectionEntry::written`].
     fn normalize(&self, name: &str, given: &mut Fields) -> Result<Fields, InvalidField>;
 
-    /// Completes the wanted [`Entry::fields`] with stored ones that stay unless a request has them.
+    /// Completes the wanted [`SectionEntry::fields`] with stored ones that stay unless a request has them.
     fn inherit(&self, _wanted: &mut Fields, _stored: &Fields) {}
 
     /// Another scope that a change needs the right to write, and the field that needs it.

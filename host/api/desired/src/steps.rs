@@ -16,17 +16,17 @@ const STEP_BYTES: usize = 256 << 10;
 
 /// One call of a domain.
 pub(crate) enum Action<'a> {
-    Entry(&'a EntryChange),
+    SectionEntry(&'a EntryChange),
     Sets(&'a ZoneChanges, Vec<&'a SetDiff>),
 }
 
 /// Actions that take effect together.
-pub(crate) struct Step<'a>(pub(crate) Vec<Action<'a>>);
+pub(crate) struct ActionGroup<'a>(pub(crate) Vec<Action<'a>>);
 
 impl Action<'_> {
     fn is_deletion(&self) -> bool {
         match self {
-            Self::Entry(change) => change.after.is_none(),
+            Self::SectionEntry(change) => change.after.is_none(),
             Self::Sets(_, sets) => sets.iter().all(|it| it.after.is_none()),
         }
     }
@@ -35,18 +35,18 @@ impl Action<'_> {
     fn rank(&self) -> u8 {
         match self {
             _ if self.is_deletion() => 0,
-            Self::Entry(change) if change.before.is_some() => 1,
-            Self::Entry(_) => 2,
+            Self::SectionEntry(change) if change.before.is_some() => 1,
+            Self::SectionEntry(_) => 2,
             Self::Sets(..) => 3,
         }
     }
 }
 
-impl Step<'_> {
+impl ActionGroup<'_> {
     /// Whether it can share a transaction with others.
     pub(crate) fn is_batched(&self) -> bool {
         self.0.iter().all(|action| match action {
-            Action::Entry(change) => change.section.info().is_batched,
+            Action::SectionEntry(change) => change.section.info().is_batched,
             Action::Sets(..) => true,
         })
     }
@@ -54,14 +54,14 @@ impl Step<'_> {
     /// The number of entries and record sets that it changes.
     pub(crate) fn changes(&self) -> usize {
         let counts = self.0.iter().map(|action| match action {
-            Action::Entry(_) => 1,
+            Action::SectionEntry(_) => 1,
             Action::Sets(_, sets) => sets.len(),
         });
         counts.sum()
     }
 }
 
-pub(crate) fn steps(plan: &Plan) -> Vec<Step<'_>> {
+pub(crate) fn steps(plan: &Plan) -> Vec<ActionGroup<'_>> {
     let (mut steps, mut deletions) = (Vec::new(), Vec::new());
     for section in SECTIONS {
         let key = section.info().key;
@@ -74,7 +74,7 @@ pub(crate) fn steps(plan: &Plan) -> Vec<Step<'_>> {
             continue;
         }
         for change in changes {
-            let step = Step(vec![Action::Entry(change)]);
+            let step = ActionGroup(vec![Action::SectionEntry(change)]);
             match change.after {
                 Some(_) => steps.push(step),
                 None => deletions.push(step),
@@ -87,7 +87,10 @@ pub(crate) fn steps(plan: &Plan) -> Vec<Step<'_>> {
 
 /// The steps of services and record sets. New services come before the records that may point to them, and deleted ones
 /// after those that pointed to them.
-fn steps_of_names<'a>(services: Vec<&'a EntryChange>, zones: &'a [ZoneChanges]) -> Vec<Step<'a>> {
+fn steps_of_names<'a>(
+    services: Vec<&'a EntryChange>,
+    zones: &'a [ZoneChanges],
+) -> Vec<ActionGroup<'a>> {
     let mut groups = Groups::default();
     services.into_iter().for_each(|it| groups.add(it));
     let mut records = Vec::new();
@@ -113,7 +116,7 @@ fn steps_of_names<'a>(services: Vec<&'a EntryChange>, zones: &'a [ZoneChanges]) 
     let groups = groups.actions.into_iter().filter(|it| !it.is_empty());
     let groups = groups.map(|mut actions| {
         actions.sort_by_key(Action::rank);
-        Step(actions)
+        ActionGroup(actions)
     });
     let (deleted, mut steps): (Vec<_>, Vec<_>) =
         groups.partition(|step| step.0.iter().all(Action::is_deletion));
@@ -123,7 +126,7 @@ fn steps_of_names<'a>(services: Vec<&'a EntryChange>, zones: &'a [ZoneChanges]) 
 }
 
 /// Steps for the record sets of these names. Those of one name stay together.
-fn in_portions<'a>(zone: &'a ZoneChanges, names: &[&'a [SetDiff]]) -> Vec<Step<'a>> {
+fn in_portions<'a>(zone: &'a ZoneChanges, names: &[&'a [SetDiff]]) -> Vec<ActionGroup<'a>> {
     let size = |set: &Desired| {
         200 + set
             .values
@@ -147,7 +150,7 @@ fn in_portions<'a>(zone: &'a ZoneChanges, names: &[&'a [SetDiff]]) -> Vec<Step<'
     }
     let steps = portions
         .into_iter()
-        .map(|sets| Step(vec![Action::Sets(zone, sets)]));
+        .map(|sets| ActionGroup(vec![Action::Sets(zone, sets)]));
     steps.collect()
 }
 
@@ -185,7 +188,7 @@ impl<'a> Groups<'a> {
             }
             self.by_name.insert(name, own);
         }
-        actions.push(Action::Entry(service));
+        actions.push(Action::SectionEntry(service));
         self.actions.push(actions);
     }
 }

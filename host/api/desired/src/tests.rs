@@ -200,7 +200,7 @@ fn all_that_changes_at_the_name_of_a_service_is_one_step() {
     });
     let plan = planned(&before, &after, true);
     let name = |action: &Action<'_>| match action {
-        Action::Entry(change) => change.name.clone(),
+        Action::SectionEntry(change) => change.name.clone(),
         Action::Sets(_, sets) => sets[0].key.to_string(),
     };
     let steps = steps(&plan);

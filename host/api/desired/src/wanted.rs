@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::fields::Fields;
 use crate::records::WantedRecords;
-use crate::section::{Entry, Section};
+use crate::section::{Section, SectionEntry};
 use crate::sections::{PROVIDERS, SECTIONS, SERVICES, ZONES, section_names};
 use crate::state::MOST_PROBLEMS;
 use crate::wire::StateProblem;
@@ -27,7 +27,7 @@ pub(crate) struct Wanted {
 pub(crate) struct WantedEntry {
     pub(crate) path: Vec<String>,
     /// None if it stays as it is: it is wrong, or it is a zone that says nothing about its settings.
-    pub(crate) entry: Option<Entry>,
+    pub(crate) entry: Option<SectionEntry>,
 }
 
 impl Wanted {
@@ -115,7 +115,11 @@ pub(crate) fn zones_in(list: Option<&Value>) -> Vec<ZoneName> {
 }
 
 /// An entry, or what is wrong with its fields.
-fn read(section: &dyn Section, name: &str, mut given: Fields) -> Result<Entry, Vec<InvalidField>> {
+fn read(
+    section: &dyn Section,
+    name: &str,
+    mut given: Fields,
+) -> Result<SectionEntry, Vec<InvalidField>> {
     let secrets = section.info().take_secrets(&mut given);
     let secrets = secrets.map_err(|error| vec![error])?;
     let mut errors = Vec::new();
@@ -123,11 +127,11 @@ fn read(section: &dyn Section, name: &str, mut given: Fields) -> Result<Entry, V
     loop {
         let error = match section.normalize(name, &mut given) {
             Ok(fields) if errors.is_empty() => {
-                return Ok(Entry {
+                return Ok(SectionEntry {
                     fields,
                     secrets,
                     written: given,
-                    ..Entry::default()
+                    ..SectionEntry::default()
                 });
             }
             Ok(_) => return Err(errors),

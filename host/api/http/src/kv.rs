@@ -11,7 +11,7 @@ use http::{StatusCode, header};
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::kv::{Item, Page};
 use portolan_consensus::{Consistency, Error as StoreError, Key, Revision};
-use portolan_kv::{Comparison, Expectation, LeaseId, Listing, Step, Transaction};
+use portolan_kv::{Comparison, Expectation, KeyOperation, LeaseId, Listing, Transaction};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -157,7 +157,7 @@ pub(crate) async fn put(
     client.may(Scope::Keys, Verb::Write, Target::One(&key))?;
     let body = json::read_exactly(request, state.limits.max_value_bytes).await?;
     // A slice of the body would keep the connection's whole read buffer alive.
-    let step = Step::Put(key.clone(), Bytes::copy_from_slice(&body), lease);
+    let step = KeyOperation::Put(key.clone(), Bytes::copy_from_slice(&body), lease);
     let revision = change(&state, &key, conditions, step).await?;
     Ok(Document(Written { revision }, revision))
 }
@@ -170,7 +170,7 @@ pub(crate) async fn delete(
     conditions: Preconditions,
 ) -> Result<Json<Written>, ApiError> {
     client.may(Scope::Keys, Verb::Write, Target::One(&key))?;
-    let revision = change(&state, &key, conditions, Step::Delete(key.clone())).await?;
+    let revision = change(&state, &key, conditions, KeyOperation::Delete(key.clone())).await?;
     Ok(Json(Written { revision }))
 }
 
@@ -190,7 +190,7 @@ async fn change(
     state: &ApiState,
     key: &Key,
     conditions: Preconditions,
-    step: Step,
+    step: KeyOperation,
 ) -> Result<Revision, ApiError> {
     check_length(state, key)?;
     let current = || async {
@@ -205,13 +205,13 @@ async fn change_at(
     state: &ApiState,
     key: &Key,
     expected: Option<Revision>,
-    step: Step,
+    step: KeyOperation,
 ) -> Result<Revision, ApiError> {
     let compare = expected.map(|it| Comparison(key.clone(), Expectation::Revision(it)));
     let transaction = Transaction {
         compare: compare.into_iter().collect(),
         then: vec![step],
-        otherwise: vec![Step::Get(key.clone())],
+        otherwise: vec![KeyOperation::Get(key.clone())],
     };
     let outcome = state.kv.transact(&transaction).await?;
     let found = match &outcome.items[..] {

@@ -58,7 +58,7 @@ impl Resolver {
 }
 
 /// One step from a value to one within it.
-enum Step<'a> {
+enum PathSegment<'a> {
     Key(&'a str),
     Index(usize),
 }
@@ -66,7 +66,7 @@ enum Step<'a> {
 struct Pass<'a> {
     resolver: &'a Resolver,
     files: &'a StateFiles,
-    path: Vec<Step<'a>>,
+    path: Vec<PathSegment<'a>>,
     out: Resolved,
 }
 
@@ -84,7 +84,7 @@ impl<'a> Pass<'a> {
             Content::Map(fields) => self.map(fields, shape).into(),
             Content::List(items) => {
                 let items = items.iter().enumerate().map(|(index, item)| {
-                    self.path.push(Step::Index(index));
+                    self.path.push(PathSegment::Index(index));
                     let value = self.value(item, shape.item());
                     self.path.pop();
                     value
@@ -102,7 +102,7 @@ impl<'a> Pass<'a> {
         });
         let mut map = Map::new();
         for (key, node) in fields {
-            self.path.push(Step::Key(key));
+            self.path.push(PathSegment::Key(key));
             if map.contains_key(key) {
                 let first = self.files.mistake(&self.path(), "").place();
                 self.refuse(node, format!("is defined twice; the first is at {first}"));
@@ -157,8 +157,8 @@ impl<'a> Pass<'a> {
 
     fn path(&self) -> Vec<String> {
         let steps = self.path.iter().map(|step| match step {
-            Step::Key(key) => (*key).to_owned(),
-            Step::Index(index) => index.to_string(),
+            PathSegment::Key(key) => (*key).to_owned(),
+            PathSegment::Index(index) => index.to_string(),
         });
         steps.collect()
     }

@@ -51,14 +51,14 @@ pub(crate) struct Reading<T> {
 
 type Outcome<T> = Result<Arc<Reading<T>>, SteeringError>;
 
-struct Entry<T> {
+struct CachedReading<T> {
     /// None while the read goes on.
     outcome: watch::Receiver<Option<Outcome<T>>>,
     /// Whether a request has got it.
     is_claimed: bool,
 }
 
-impl<T> Entry<T> {
+impl<T> CachedReading<T> {
     fn reading(&self) -> Option<Arc<Reading<T>>> {
         self.outcome.borrow().clone()?.ok()
     }
@@ -72,7 +72,7 @@ impl<T> Entry<T> {
 }
 
 /// The readings of one kind.
-pub(crate) struct Readings<T>(Arc<Mutex<HashMap<ReadingKey, Entry<T>>>>);
+pub(crate) struct Readings<T>(Arc<Mutex<HashMap<ReadingKey, CachedReading<T>>>>);
 
 impl<T> Default for Readings<T> {
     fn default() -> Self {
@@ -95,7 +95,7 @@ impl<T: Send + Sync + 'static> Readings<T> {
                 Some(entry) => entry.outcome.clone(),
                 None => {
                     let outcome = self.start(key.clone(), read);
-                    let entry = Entry {
+                    let entry = CachedReading {
                         outcome: outcome.clone(),
                         is_claimed: false,
                     };
@@ -159,7 +159,7 @@ impl<T: Send + Sync + 'static> Readings<T> {
     }
 }
 
-fn drop_oldest<T>(entries: &mut HashMap<ReadingKey, Entry<T>>) {
+fn drop_oldest<T>(entries: &mut HashMap<ReadingKey, CachedReading<T>>) {
     let read = entries
         .iter()
         .filter_map(|(key, entry)| Some((entry.reading()?, key.clone())));

@@ -18,7 +18,7 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use self::list::{Listed, list, set_of};
-pub use self::service::{Description, Page, Record, RecordService, Step};
+pub use self::service::{Description, Page, Record, RecordRequest, RecordService};
 use self::steps::steps;
 pub use self::weights::Weights;
 use crate::read_budget::ReadBudget;
@@ -120,8 +120,10 @@ impl<S: RecordService> RecordSets<S> {
         }
         let mut steps = steps(&change.key, records, after.as_ref());
         for step in &mut steps {
-            let is_written = !matches!(step, Step::Delete(_));
-            let (Step::Add(record) | Step::Update(record) | Step::Delete(record)) = step;
+            let is_written = !matches!(step, RecordRequest::Delete(_));
+            let (RecordRequest::Add(record)
+            | RecordRequest::Update(record)
+            | RecordRequest::Delete(record)) = step;
             match description.sent(&record.key.rtype, &record.value.content) {
                 Ok(content) => record.value.content = content,
                 Err(reason) if is_written => return Err(ProviderError::Unsupported(reason)),

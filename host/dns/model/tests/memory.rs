@@ -5,7 +5,9 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail like tests")]
 
 use async_trait::async_trait;
-use portolan_dns::single_records::{Description, Page, Record, RecordService, RecordSets, Step};
+use portolan_dns::single_records::{
+    Description, Page, Record, RecordRequest, RecordService, RecordSets,
+};
 use portolan_dns::{
     DomainName, LineCode, ProviderError, RecordKey, RecordType, RecordValue, SetId, ZoneName,
     observe,
@@ -58,7 +60,7 @@ impl RecordService for Pages {
         Ok(vec![None; records.len()])
     }
 
-    async fn write(&self, _zone: &ZoneName, _step: &Step) -> Result<(), ProviderError> {
+    async fn write(&self, _zone: &ZoneName, _step: &RecordRequest) -> Result<(), ProviderError> {
         Err(ProviderError::Unsupported("it only lists".to_owned()))
     }
 }

@@ -91,7 +91,7 @@ pub(crate) fn answer(catalog: &Catalog, question: &Question<'_>) -> Answer {
 }
 
 /// The next step after a name has been looked up.
-enum Step {
+enum LookupStep {
     Done,
     /// The name has a CNAME: continue with its target.
     Follow(Name),
@@ -110,7 +110,7 @@ impl Search<'_> {
         let (mut owner, mut name) = (self.question.name.clone(), name);
         let mut passed = Vec::new();
         while passed.len() < MAX_CHAIN {
-            let Step::Follow(target) = self.look_at(&owner, &name) else {
+            let LookupStep::Follow(target) = self.look_at(&owner, &name) else {
                 break;
             };
             passed.push(name);
@@ -138,9 +138,9 @@ impl Search<'_> {
         }
     }
 
-    fn look_at(&mut self, owner: &Name, name: &LowerName) -> Step {
+    fn look_at(&mut self, owner: &Name, name: &LowerName) -> LookupStep {
         if *name == self.apex.origin && self.apex_itself(owner) {
-            return Step::Done;
+            return LookupStep::Done;
         }
         match self.zone.find(self.apex, name, self.question.rtype) {
             Found::Node(node) => self.node(owner, &node),
@@ -214,13 +214,13 @@ impl Search<'_> {
     }
 
     /// Adds the DNAME at `at`, and the CNAME that follows from it for `owner` (RFC 6672 §3.2).
-    fn redirect(&mut self, owner: &Name, at: &LowerName, node: &Node) -> Step {
+    fn redirect(&mut self, owner: &Name, at: &LowerName, node: &Node) -> LookupStep {
         let view = node.get(self.question.line, RecordType::DNAME);
         let Some(dname) = view.and_then(|it| it.all(at).pop()) else {
-            return Step::Done;
+            return LookupStep::Done;
         };
         let RData::Unknown { rdata, .. } = &dname.data else {
-            return Step::Done;
+            return LookupStep::Done;
         };
         let below = owner.iter().take(owner.iter().count() - at.iter().count());
         let (target, ttl) = (
@@ -232,19 +232,19 @@ impl Search<'_> {
         }
         let Ok(target) = target else {
             self.answer.rcode = ResponseCode::YXDomain;
-            return Step::Done;
+            return LookupStep::Done;
         };
         let alias = RData::CNAME(CNAME(target.clone()));
         self.answer
             .answers
             .push(Record::from_rdata(owner.clone(), ttl, alias));
         match self.question.rtype {
-            RecordType::CNAME => Step::Done,
-            _ => Step::Follow(target),
+            RecordType::CNAME => LookupStep::Done,
+            _ => LookupStep::Follow(target),
         }
     }
 
-    fn node(&mut self, owner: &Name, node: &Node) -> Step {
+    fn node(&mut self, owner: &Name, node: &Node) -> LookupStep {
         self.answer.differs_by_line |= node.differs_by_line();
         let (line, dice) = (self.question.line, self.question.dice);
         let rtype = match self.question.rtype {
@@ -254,7 +254,7 @@ impl Search<'_> {
         if let Some(view) = rtype.and_then(|rtype| node.get(line, rtype)) {
             self.answer.is_random |= view.is_weighted();
             self.answer.answers.extend(view.answer(owner, dice));
-            return Step::Done;
+            return LookupStep::Done;
         }
         // A name can have an NSEC and signatures beside its CNAME (RFC 4035 §2.5), so a question for
         // those does not follow the CNAME.
@@ -273,22 +273,22 @@ impl Search<'_> {
             _ => None,
         });
         self.answer.answers.extend(records);
-        target.map_or(Step::Done, Step::Follow)
+        target.map_or(LookupStep::Done, LookupStep::Follow)
     }
 
     /// Adds the SOA, which sets how long resolvers cache a negative answer (RFC 2308 §3).
-    fn negative(&mut self, rcode: ResponseCode, kind: Kind) -> Step {
+    fn negative(&mut self, rcode: ResponseCode, kind: Kind) -> LookupStep {
         let mut soa = self.apex.soa_record();
         soa.ttl = self.apex.negative_ttl;
         self.answer.rcode = rcode;
         self.answer.kind = kind;
         self.answer.authorities.push(soa);
-        Step::Done
+        LookupStep::Done
     }
 
     /// Adds the name servers of the zone that begins at `at`, with their addresses if this zone has
     /// them.
-    fn referral(&mut self, at: &LowerName, node: &Node) -> Step {
+    fn referral(&mut self, at: &LowerName, node: &Node) -> LookupStep {
         if self.answer.answers.is_empty() {
             self.answer.authoritative = false;
             self.answer.kind = Kind::Referral;
@@ -302,7 +302,7 @@ impl Search<'_> {
             }
         }
         self.answer.authorities.extend(records);
-        Step::Done
+        LookupStep::Done
     }
 
     fn glue(&mut self, host: &Name) {

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::KeyringError;
-use crate::rotation::{KEY, KeyPlan, Next, Rotation, Step};
+use crate::rotation::{KEY, KeyPlan, Next, Rotation, RotationStep};
 use crate::sealed::{SealedDocuments, Secrets};
 
 /// How often a member compares its keys with the plan, which costs nothing while they are the same.
@@ -102,7 +102,7 @@ impl Keyring {
                 None => {
                     plan.rotation = Some(Rotation {
                         began_ms: now_ms(),
-                        step: Step::Requested,
+                        step: RotationStep::Requested,
                         without: without.clone(),
                     });
                 }

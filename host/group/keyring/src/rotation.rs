@@ -38,7 +38,7 @@ impl Document for KeyPlan {}
 pub(crate) struct Rotation {
     /// When it was requested. Milliseconds since 1970.
     pub(crate) began_ms: u64,
-    pub(crate) step: Step,
+    pub(crate) step: RotationStep,
     /// The members that it does not wait for.
     pub(crate) without: BTreeSet<MemberId>,
 }
@@ -46,14 +46,14 @@ pub(crate) struct Rotation {
 /// See the module's documentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Step {
+pub(crate) enum RotationStep {
     Requested,
     Spreading,
     Renewing,
     Dropping,
 }
 
-impl Step {
+impl RotationStep {
     /// The word for it.
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -113,36 +113,36 @@ impl KeyPlan {
         let all_follow = awaited.all(|keys| matches!(keys, Ok(keys) if *keys == self.keys));
         match self.rotation.as_ref().map(|rotation| rotation.step) {
             None => Next::Wait,
-            Some(Step::Requested) => Next::Draw,
-            Some(Step::Renewing) => Next::Renew { by_all: all_follow },
+            Some(RotationStep::Requested) => Next::Draw,
+            Some(RotationStep::Renewing) => Next::Renew { by_all: all_follow },
             Some(_) if !all_follow => Next::Wait,
-            Some(Step::Spreading) => Next::Switch,
-            Some(Step::Dropping) => Next::Finish,
+            Some(RotationStep::Spreading) => Next::Switch,
+            Some(RotationStep::Dropping) => Next::Finish,
         }
     }
 
     /// Members get this new key, and do not seal with it yet.
     pub(crate) fn spread(&mut self, new: KeyId) {
         self.keys.push(new);
-        self.go_to(Step::Spreading);
+        self.go_to(RotationStep::Spreading);
     }
 
     /// Members seal with the new key.
     pub(crate) fn switch(&mut self) {
         self.keys.rotate_right(1);
-        self.go_to(Step::Renewing);
+        self.go_to(RotationStep::Renewing);
     }
 
     /// Members drop the old keys.
     pub(crate) fn drop_old(&mut self) {
         self.keys.truncate(1);
-        self.go_to(Step::Dropping);
+        self.go_to(RotationStep::Dropping);
     }
 
     /// Goes on with these keys, which are left. A rotation begins again.
     pub(crate) fn forget(&mut self, left: Vec<KeyId>) {
         self.keys = left;
-        self.go_to(Step::Requested);
+        self.go_to(RotationStep::Requested);
     }
 
     pub(crate) fn finish(&mut self, now_ms: u64) {
@@ -150,7 +150,7 @@ impl KeyPlan {
         self.rotated_ms = Some(now_ms);
     }
 
-    fn go_to(&mut self, step: Step) {
+    fn go_to(&mut self, step: RotationStep) {
         if let Some(rotation) = &mut self.rotation {
             rotation.step = step;
         }
@@ -168,7 +168,7 @@ mod tests {
         let mut plan = KeyPlan::new(vec![OLD]);
         plan.rotation = Some(Rotation {
             began_ms: 1,
-            step: Step::Requested,
+            step: RotationStep::Requested,
             without: without.into(),
         });
         plan

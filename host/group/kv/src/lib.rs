@@ -33,7 +33,7 @@ pub use kv::Kv;
 pub use lease::{Lease, LeaseId};
 pub use pages::{Listing, Page};
 pub use position::Position;
-pub use txn::{Comparison, Expectation, MAX_STEPS, Outcome, Step, Transaction};
+pub use txn::{Comparison, Expectation, KeyOperation, MAX_STEPS, Outcome, Transaction};
 pub use watcher::{WatchUpdate, Watcher};
 
 #[cfg(test)]

@@ -32,15 +32,15 @@ fn lead(kv: &Kv) -> DropGuard {
     stop.drop_guard()
 }
 
-fn put(key: &str, value: impl Into<Bytes>) -> Step {
-    Step::Put(key.into(), value.into(), None)
+fn put(key: &str, value: impl Into<Bytes>) -> KeyOperation {
+    KeyOperation::Put(key.into(), value.into(), None)
 }
 
-fn leased(key: &str, lease: &Lease) -> Step {
-    Step::Put(key.into(), Bytes::new(), Some(lease.id))
+fn leased(key: &str, lease: &Lease) -> KeyOperation {
+    KeyOperation::Put(key.into(), Bytes::new(), Some(lease.id))
 }
 
-async fn run(kv: &Kv, steps: impl IntoIterator<Item = Step>) -> Result<Revision, KvError> {
+async fn run(kv: &Kv, steps: impl IntoIterator<Item = KeyOperation>) -> Result<Revision, KvError> {
     let then = steps.into_iter().collect();
     let transaction = Transaction {
         then,
@@ -87,7 +87,7 @@ async fn clients_that_count_together_lose_no_step() {
                     Expectation::Value(vec![known].into()),
                 )],
                 then: vec![put("n", vec![known + 1])],
-                otherwise: vec![Step::Get("n".into())],
+                otherwise: vec![KeyOperation::Get("n".into())],
             };
             match &kv.transact(&transaction).await.unwrap().items[..] {
                 [Some(found)] => known = found.value[0],
@@ -103,7 +103,7 @@ async fn clients_that_count_together_lose_no_step() {
 #[tokio::test]
 async fn a_transaction_that_is_refused_changes_nothing() {
     let (kv, _data) = start().await;
-    let twice = run(&kv, [put("a", "1"), Step::Delete("a".into())]).await;
+    let twice = run(&kv, [put("a", "1"), KeyOperation::Delete("a".into())]).await;
     assert!(matches!(twice, Err(KvError::Invalid { at: "then", .. })));
     let many = run(&kv, (0..=MAX_STEPS).map(|n| put(&n.to_string(), ""))).await;
     assert!(matches!(many, Err(KvError::Invalid { .. })));
@@ -141,7 +141,7 @@ async fn pages_show_one_revision_or_say_that_they_cannot() {
         .unwrap();
     assert_eq!(elsewhere(&kv).list(second).await.unwrap(), rest);
 
-    run(&kv, [Step::Delete("p/c".into()), put("p/d", "new")])
+    run(&kv, [KeyOperation::Delete("p/c".into()), put("p/d", "new")])
         .await
         .unwrap();
     assert_eq!(kv.list(second).await.unwrap(), rest);
@@ -161,7 +161,9 @@ async fn a_watch_resumes_after_any_change_even_within_a_transaction() {
     )
     .await
     .unwrap();
-    run(&kv, [Step::Delete("w/a".into())]).await.unwrap();
+    run(&kv, [KeyOperation::Delete("w/a".into())])
+        .await
+        .unwrap();
     let all = changes(&mut live, 4).await;
     let seen: Vec<_> = all
         .iter()

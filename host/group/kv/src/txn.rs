@@ -24,9 +24,9 @@ pub struct Transaction {
     /// The conditions.
     pub compare: Vec<Comparison>,
     /// What happens if all hold.
-    pub then: Vec<Step>,
+    pub then: Vec<KeyOperation>,
     /// What happens if one does not.
-    pub otherwise: Vec<Step>,
+    pub otherwise: Vec<KeyOperation>,
 }
 
 /// A condition on one key.
@@ -46,7 +46,7 @@ pub enum Expectation {
 
 /// One step of a transaction.
 #[derive(Debug, Clone)]
-pub enum Step {
+pub enum KeyOperation {
     /// Reads a key as it was before the transaction.
     Get(Key),
     /// Sets a key's value, and the lease with which it ends.
@@ -62,7 +62,7 @@ pub struct Outcome {
     pub succeeded: bool,
     /// The revision of its changes; without any, the revision that it has read.
     pub revision: Revision,
-    /// What each [`Step::Get`] has found, in order.
+    /// What each [`KeyOperation::Get`] has found, in order.
     pub items: Vec<Option<Item>>,
 }
 
@@ -104,9 +104,9 @@ impl Kv {
 impl Kv {
     /// About how many bytes of values a transaction would return now, whichever branch it takes.
     pub fn bytes_to_read(&self, transaction: &Transaction) -> usize {
-        let length = |step: &Step| match step {
-            Step::Get(key) => Some(self.member.peek(Space::User, key)?.value.len()),
-            Step::Put(..) | Step::Delete(_) => None,
+        let length = |step: &KeyOperation| match step {
+            KeyOperation::Get(key) => Some(self.member.peek(Space::User, key)?.value.len()),
+            KeyOperation::Put(..) | KeyOperation::Delete(_) => None,
         };
         let steps = transaction.then.iter().chain(&transaction.otherwise);
         steps
@@ -132,7 +132,9 @@ impl Transaction {
             }
             let mut changed = HashSet::new();
             for step in steps {
-                let (Step::Get(key) | Step::Put(key, ..) | Step::Delete(key)) = step;
+                let (KeyOperation::Get(key)
+                | KeyOperation::Put(key, ..)
+                | KeyOperation::Delete(key)) = step;
                 if changed.contains(key) {
                     return invalid(
                         at,
@@ -141,7 +143,7 @@ impl Transaction {
                         ),
                     );
                 }
-                if !matches!(step, Step::Get(_)) {
+                if !matches!(step, KeyOperation::Get(_)) {
                     changed.insert(key);
                 }
             }
@@ -163,12 +165,14 @@ impl Transaction {
         let mut items = Vec::new();
         for step in steps {
             txn = match step {
-                Step::Get(key) => {
+                KeyOperation::Get(key) => {
                     items.push(Item::find(state, key));
                     unchanged(txn, key)
                 }
-                Step::Delete(key) => detach(txn, state, key).delete(Space::User, key.clone()),
-                Step::Put(key, value, lease) => {
+                KeyOperation::Delete(key) => {
+                    detach(txn, state, key).delete(Space::User, key.clone())
+                }
+                KeyOperation::Put(key, value, lease) => {
                     let txn = detach(txn, state, key).put(Space::User, key.clone(), value.clone());
                     attach(txn, state, key, *lease)?
                 }

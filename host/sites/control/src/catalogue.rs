@@ -22,7 +22,7 @@ use crate::store::{SPACE, SiteStore};
 const MAX_OF_A_KIND: usize = 100;
 
 /// A kind of named document.
-pub(crate) trait Entry: Document + PartialEq + Send + Sync {
+pub(crate) trait NamedDocument: Document + PartialEq + Send + Sync {
     const KEYS: &'static str;
     /// Its word in the command line.
     const KIND: &'static str;
@@ -32,7 +32,7 @@ pub(crate) trait Entry: Document + PartialEq + Send + Sync {
     }
 }
 
-async fn load<D: Entry>(
+async fn load<D: NamedDocument>(
     store: &SiteStore,
     name: &str,
     if_match: Option<Revision>,
@@ -47,7 +47,7 @@ async fn load<D: Entry>(
     Ok(stored)
 }
 
-async fn find<D: Entry>(
+async fn find<D: NamedDocument>(
     store: &SiteStore,
     name: &str,
     if_match: Option<Revision>,
@@ -62,7 +62,7 @@ async fn find<D: Entry>(
 }
 
 /// Stores what `make` returns for the present document, unless that is the same.
-async fn put<D: Entry>(
+async fn put<D: NamedDocument>(
     store: &SiteStore,
     name: &str,
     if_match: Option<Revision>,
@@ -95,7 +95,7 @@ async fn put<D: Entry>(
     .await
 }
 
-async fn delete<D: Entry>(
+async fn delete<D: NamedDocument>(
     store: &SiteStore,
     name: &str,
     if_match: Option<Revision>,

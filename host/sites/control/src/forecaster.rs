@@ -13,7 +13,7 @@ use portolan_site_model::{
 };
 use portolan_types::{MemberId, now_ms};
 
-use crate::catalogue::Entry as _;
+use crate::catalogue::NamedDocument as _;
 use crate::progress::SitesState;
 use crate::witness::Witness;
 use crate::{group_evidence, quorum};

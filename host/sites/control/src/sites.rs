@@ -13,7 +13,7 @@ use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
 use crate::caller::HookCaller;
-use crate::catalogue::{Credentials, Entry as _, Hooks, ScheduledWindow, Windows};
+use crate::catalogue::{Credentials, Hooks, NamedDocument as _, ScheduledWindow, Windows};
 use crate::forecaster::{Forecaster, TOPIC, effort_of, find, loss_of};
 use crate::leader::{self, Gauges};
 use crate::plans::Plans;

@@ -13,7 +13,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::caller::HookCaller;
-use crate::catalogue::{Credentials, Entry as _};
+use crate::catalogue::{Credentials, NamedDocument as _};
 use crate::progress::millis;
 use crate::store::SiteStore;
 

@@ -15,7 +15,9 @@ pub(crate) use self::tls::TLS_KEY;
 use crate::error::DesiredError;
 use crate::fields::{Fields, defaults_of, parse_with, without};
 use crate::schema::entry_schema;
-use crate::section::{Entries, Entry, EntryChange, Rights, Section, SectionFuture, SectionInfo};
+use crate::section::{
+    Entries, EntryChange, Rights, Section, SectionEntry, SectionFuture, SectionInfo,
+};
 use crate::state::Context;
 
 pub(super) struct Clusters;
@@ -111,7 +113,7 @@ impl Section for Clusters {
                         placement: Some(placement::of(&view)).filter(|it| !it.is_empty()),
                         tls: tls.map(|it| tls::normal(&json!(it))).transpose()?,
                     };
-                    let entry = Entry::stored(&INFO, normal(&cluster), None);
+                    let entry = SectionEntry::stored(&INFO, normal(&cluster), None);
                     entries.insert(format!("{namespace}/{name}"), entry);
                 }
             }

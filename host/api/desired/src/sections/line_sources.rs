@@ -10,7 +10,9 @@ use super::LINE_SOURCES;
 use crate::error::refused_field;
 use crate::fields::{Fields, refuse_name};
 use crate::schema::{entry_schema, secret_url};
-use crate::section::{Entries, Entry, EntryChange, SET, Section, SectionFuture, SectionInfo};
+use crate::section::{
+    Entries, EntryChange, SET, Section, SectionEntry, SectionFuture, SectionInfo,
+};
 use crate::state::Context;
 
 pub(super) struct LineSources;
@@ -40,7 +42,7 @@ impl Section for LineSources {
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
         Box::pin(async move {
             let sources = context.state.steering.line_data.settings().await?;
-            let entry = |spec: LineSourceSpec| Entry::stored(&INFO, spec.fields(), None);
+            let entry = |spec: LineSourceSpec| SectionEntry::stored(&INFO, spec.fields(), None);
             Ok(sources
                 .into_iter()
                 .map(|(name, it)| (name, entry(it)))

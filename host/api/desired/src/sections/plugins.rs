@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::error::DesiredError;
 use crate::fields::{Fields, parse_with, without};
 use crate::schema::entry_schema;
-use crate::section::{Entries, Entry, EntryChange, Section, SectionFuture, SectionInfo};
+use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
 use crate::state::Context;
 
 pub(super) struct Plugins;
@@ -47,8 +47,8 @@ impl Section for Plugins {
             let trusted = context.state.plugins.trusted().await?.into_iter();
             let entries = trusted.map(|(name, digest, users)| {
                 let fields = without(&TrustedVersion { digest }, &Value::Null);
-                let entry = Entry::stored(&INFO, fields, None);
-                (name, Entry { users, ..entry })
+                let entry = SectionEntry::stored(&INFO, fields, None);
+                (name, SectionEntry { users, ..entry })
             });
             Ok(entries.collect())
         })

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::PROVIDERS;
 use crate::fields::{Fields, parse_with, refuse_name, sort, without};
 use crate::schema::{entry_schema, secret};
-use crate::section::{Entries, Entry, EntryChange, Section, SectionFuture, SectionInfo};
+use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
 use crate::state::Context;
 
 pub(super) struct Providers;
@@ -90,7 +90,7 @@ impl Section for Providers {
         let granted = change.before.as_ref().map(|it| it.list("hosts"));
         let mut hosts = change.after.as_ref()?.list("hosts").iter();
         let is_new = hosts.any(|host| !granted.unwrap_or_default().contains(host));
-        let fields = |entry: &Option<Entry>| json!(entry.as_ref().map(|it| &it.fields));
+        let fields = |entry: &Option<SectionEntry>| json!(entry.as_ref().map(|it| &it.fields));
         let (before, after) = (fields(&change.before), fields(&change.after));
         let field = is_new.then_some("hosts").or(changed_grant(&before, &after));
         field.map(|field| (Scope::Plugins, field))
@@ -100,7 +100,7 @@ impl Section for Providers {
         Box::pin(async move {
             let (store, mut entries) = (&context.state.steering.store, Entries::new());
             for view in context.catalogue.bindings.list().await? {
-                let mut entry = Entry::stored(&INFO, normal(&view), Some(view.revision));
+                let mut entry = SectionEntry::stored(&INFO, normal(&view), Some(view.revision));
                 let stored = store.load_binding(&view.name, Stale).await?;
                 // Credentials that cannot be opened count as missing, so that an apply can replace them.
                 if let Some(Ok(opened)) = stored.map(|it| store.unseal(&view.name, &it.document)) {

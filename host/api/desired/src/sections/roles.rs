@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::fields::{Fields, parse_with, sort, without};
 use crate::schema::entry_schema;
-use crate::section::{Entries, Entry, EntryChange, Section, SectionFuture, SectionInfo};
+use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
 use crate::state::Context;
 
 pub(super) struct Roles;
@@ -58,7 +58,10 @@ impl Section for Roles {
                 let (_, revision) = access.get_role(&view.name).await?;
                 let (description, rules) = (view.description, view.rules);
                 let fields = normal(&Role { description, rules });
-                entries.insert(view.name, Entry::stored(&INFO, fields, Some(revision)));
+                entries.insert(
+                    view.name,
+                    SectionEntry::stored(&INFO, fields, Some(revision)),
+                );
             }
             Ok(entries)
         })

@@ -14,7 +14,9 @@ use super::sites::{allow_never, read_never, shorten_check, shorten_choice};
 use crate::error::DesiredError;
 use crate::fields::{Fields, defaults_of, parse_with, refuse_name, relative, without};
 use crate::schema::entry_schema;
-use crate::section::{Entries, Entry, EntryChange, Rights, Section, SectionFuture, SectionInfo};
+use crate::section::{
+    Entries, EntryChange, Rights, Section, SectionEntry, SectionFuture, SectionInfo,
+};
 use crate::state::Context;
 
 pub(super) struct Services;
@@ -29,7 +31,7 @@ static DEFAULTS: LazyLock<Value> =
     LazyLock::new(|| defaults_of::<Service>(&json!({"name": "a", "zone": "a", "record": "@"})));
 
 /// The zone of a service, and the name of its records there.
-pub(crate) fn domain_of(service: &Entry) -> Option<(ZoneName, DomainName)> {
+pub(crate) fn domain_of(service: &SectionEntry) -> Option<(ZoneName, DomainName)> {
     let zone = ZoneName::parse(service.text("zone")?).ok()?;
     let name = DomainName::in_zone(service.text("record")?, &zone).ok()?;
     Some((zone, name))
@@ -144,7 +146,8 @@ impl Section for Services {
         Box::pin(async move {
             let services = context.state.steering.store.load_services(Stale).await?;
             let entries = services.into_iter().map(|stored| {
-                let entry = Entry::stored(&INFO, normal(&stored.document), Some(stored.modified));
+                let entry =
+                    SectionEntry::stored(&INFO, normal(&stored.document), Some(stored.modified));
                 (stored.document.name.into(), entry)
             });
             Ok(entries.collect())

@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 use crate::error::refused_field;
 use crate::fields::{Fields, parse_with, refuse_name, without};
 use crate::schema::{entry_schema, secret};
-use crate::section::{Entries, Entry, EntryChange, SET, Section, SectionFuture, SectionInfo};
+use crate::section::{
+    Entries, EntryChange, SET, Section, SectionEntry, SectionFuture, SectionInfo,
+};
 use crate::state::Context;
 
 pub(super) struct SiteCredentials;
@@ -51,7 +53,8 @@ impl Section for SiteCredentials {
             let (credentials, mut entries) = (&context.state.sites.credentials, Entries::new());
             for stored in credentials.list().await? {
                 let credential = stored.document;
-                let mut entry = Entry::stored(&INFO, normal(&credential), Some(stored.modified));
+                let mut entry =
+                    SectionEntry::stored(&INFO, normal(&credential), Some(stored.modified));
                 match credentials.open(&credential.name).await {
                     Ok(it) => entry
                         .secrets

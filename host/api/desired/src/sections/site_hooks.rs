@@ -10,7 +10,7 @@ use super::known_sites::unknown_sites;
 use crate::error::refused_field;
 use crate::fields::{Fields, parse_with, refuse_name, without};
 use crate::schema::entry_schema;
-use crate::section::{Entries, Entry, EntryChange, Section, SectionFuture, SectionInfo};
+use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
 use crate::state::Context;
 
 pub(super) struct SiteHooks;
@@ -46,7 +46,7 @@ impl Section for SiteHooks {
             let (hooks, mut entries) = (&context.state.sites.hooks, Entries::new());
             for stored in hooks.list().await? {
                 let hook = stored.document;
-                let entry = Entry::stored(&INFO, normal(&hook), Some(stored.modified));
+                let entry = SectionEntry::stored(&INFO, normal(&hook), Some(stored.modified));
                 entries.insert(hook.name, entry);
             }
             Ok(entries)

@@ -10,7 +10,7 @@ use super::known_sites::unknown_sites;
 use crate::error::refused_field;
 use crate::fields::{Fields, parse_with, refuse_name, without};
 use crate::schema::entry_schema;
-use crate::section::{Entries, Entry, EntryChange, Section, SectionFuture, SectionInfo};
+use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
 use crate::state::Context;
 
 pub(super) struct SiteWindows;
@@ -46,7 +46,7 @@ impl Section for SiteWindows {
             let (windows, mut entries) = (&context.state.sites.windows, Entries::new());
             for stored in windows.list().await? {
                 let window = stored.document.window;
-                let entry = Entry::stored(&INFO, normal(&window), None);
+                let entry = SectionEntry::stored(&INFO, normal(&window), None);
                 entries.insert(window.name, entry);
             }
             Ok(entries)

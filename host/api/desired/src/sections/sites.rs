@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::fields::{Fields, defaults_of, parse, parse_with, refuse_name, sort, without};
 use crate::schema::entry_schema;
-use crate::section::{Entries, Entry, EntryChange, Section, SectionFuture, SectionInfo};
+use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
 use crate::state::Context;
 
 pub(super) struct Sites;
@@ -116,7 +116,7 @@ impl Section for Sites {
             let sites = context.state.steering.store.load_sites(Stale).await?;
             let entries = sites.into_iter().map(|stored| {
                 let site = stored.document;
-                let mut entry = Entry::stored(&INFO, normal(&site), Some(stored.modified));
+                let mut entry = SectionEntry::stored(&INFO, normal(&site), Some(stored.modified));
                 entry.written.insert("intent".into(), json!(site.intent));
                 (site.code.into(), entry)
             });

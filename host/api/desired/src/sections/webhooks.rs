@@ -11,7 +11,9 @@ use serde_json::{Value, json};
 use super::providers::body;
 use crate::fields::{Fields, parse_with, refuse_name, sort, without};
 use crate::schema::{entry_schema, secret, secret_url};
-use crate::section::{Entries, Entry, EntryChange, SET, Section, SectionFuture, SectionInfo};
+use crate::section::{
+    Entries, EntryChange, SET, Section, SectionEntry, SectionFuture, SectionInfo,
+};
 use crate::state::Context;
 
 pub(super) struct Webhooks;
@@ -70,7 +72,7 @@ impl Section for Webhooks {
         let granted = change.before.iter().flat_map(|it| it.list("hosts"));
         let wanted = change.after.as_ref()?.list("hosts");
         let is_granted = |host| granted.clone().any(|it| it == host);
-        let fields = |entry: &Option<Entry>| json!(entry.as_ref().map(|it| &it.fields));
+        let fields = |entry: &Option<SectionEntry>| json!(entry.as_ref().map(|it| &it.fields));
         let (before, after) = (fields(&change.before), fields(&change.after));
         let way = changed_grant(&before, &after).filter(|_| after["plugin"].is_string());
         let field = (!wanted.iter().all(is_granted)).then_some("hosts").or(way);
@@ -82,7 +84,7 @@ impl Section for Webhooks {
             let (webhooks, mut entries) = (context.state.monitor.webhooks(), Entries::new());
             for webhook in webhooks.load_all(Stale).await? {
                 let (view, revision) = webhooks.get(webhook.name()).await?;
-                let mut entry = Entry::stored(&INFO, normal(&view), Some(revision));
+                let mut entry = SectionEntry::stored(&INFO, normal(&view), Some(revision));
                 match webhook.binding() {
                     Some(binding) => {
                         let credentials = binding.credentials.clone().into_iter();

@@ -15,7 +15,9 @@ use tokio::time::{Instant, sleep};
 use super::ZONES;
 use crate::fields::{Fields, parse_with};
 use crate::schema::entry_schema;
-use crate::section::{Entries, Entry, EntryChange, Rights, Section, SectionFuture, SectionInfo};
+use crate::section::{
+    Entries, EntryChange, Rights, Section, SectionEntry, SectionFuture, SectionInfo,
+};
 use crate::state::Context;
 
 /// How long signing waits for the first round of a new zone, which makes the embedded DNS server answer for it.
@@ -109,7 +111,7 @@ impl Section for Zones {
                     SigningPhase::AwaitingDsRemoval | SigningPhase::Unsigning
                 )
             });
-            let entry = |servers| Entry::stored(&INFO, normal(Some(servers)), None);
+            let entry = |servers| SectionEntry::stored(&INFO, normal(Some(servers)), None);
             let entries = zones
                 .into_iter()
                 .map(|it| (it.zone.into(), entry(it.parent_servers)));

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::kv::{Item, Txn, TxnComparison, TxnOutcome, TxnStep};
-use portolan_kv::{Comparison, Expectation, Step, Transaction};
+use portolan_kv::{Comparison, Expectation, KeyOperation, Transaction};
 
 use super::ENCODED;
 use crate::computed::encoded;
@@ -78,15 +78,15 @@ fn comparison(given: TxnComparison, client: &Client) -> Result<Comparison, ApiEr
     Ok(Comparison(given.key, expectation))
 }
 
-fn step(given: TxnStep, client: &Client) -> Result<Step, ApiError> {
+fn step(given: TxnStep, client: &Client) -> Result<KeyOperation, ApiError> {
     let (verb, key) = match &given {
         TxnStep::Get { key } => (Verb::Read, key),
         TxnStep::Put { key, .. } | TxnStep::Delete { key } => (Verb::Write, key),
     };
     client.may(Scope::Keys, verb, Target::One(key))?;
     Ok(match given {
-        TxnStep::Get { key } => Step::Get(key),
-        TxnStep::Delete { key } => Step::Delete(key),
+        TxnStep::Get { key } => KeyOperation::Get(key),
+        TxnStep::Delete { key } => KeyOperation::Delete(key),
         TxnStep::Put {
             key,
             value,
@@ -94,7 +94,7 @@ fn step(given: TxnStep, client: &Client) -> Result<Step, ApiError> {
             lease,
         } => {
             let missing = || ApiError::invalid("a put needs value or value_base64");
-            Step::Put(key, bytes(value, value_base64)?.ok_or_else(missing)?, lease)
+            KeyOperation::Put(key, bytes(value, value_base64)?.ok_or_else(missing)?, lease)
         }
     })
 }

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 pub(crate) use self::writer::connect;
 use crate::demo::layout::{LINES, Location, Ports};
-use crate::demo::screen::{Entry, Tone};
+use crate::demo::screen::{ScreenEvent, Tone};
 
 /// How long a client waits for a server's answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -82,7 +82,7 @@ pub(crate) struct Clients {
     counts: Mutex<Counts>,
     routes: Mutex<Vec<Route>>,
     /// What the narrator has not shown yet.
-    entries: Mutex<Vec<Entry>>,
+    entries: Mutex<Vec<ScreenEvent>>,
 }
 
 impl Clients {
@@ -118,7 +118,7 @@ impl Clients {
         self.routes.lock().clone()
     }
 
-    pub(crate) fn take_entries(&self) -> Vec<Entry> {
+    pub(crate) fn take_entries(&self) -> Vec<ScreenEvent> {
         mem::take(&mut self.entries.lock())
     }
 
@@ -146,6 +146,8 @@ impl Clients {
     }
 
     fn report(&self, tone: Tone, text: String) {
-        self.entries.lock().push(Entry::now("clients", tone, text));
+        self.entries
+            .lock()
+            .push(ScreenEvent::now("clients", tone, text));
     }
 }

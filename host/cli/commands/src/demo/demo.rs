@@ -14,7 +14,7 @@ use crate::demo::command::{Command, HELP};
 use crate::demo::group::{Group, POLL, wait_until};
 use crate::demo::layout::{LINES, Location, Port, SITES, WITNESS};
 use crate::demo::narrator::Narrator;
-use crate::demo::screen::{Entry, Screen, Tone};
+use crate::demo::screen::{Screen, ScreenEvent, Tone};
 use crate::demo::servers::Servers;
 
 /// Less than an empty server needs. A replica ignores its limit until it becomes a master.
@@ -296,6 +296,6 @@ impl<'a> Demo<'a> {
     }
 
     fn note(&self, source: &'static str, tone: Tone, text: String) {
-        self.screen.show(&Entry::now(source, tone, text));
+        self.screen.show(&ScreenEvent::now(source, tone, text));
     }
 }

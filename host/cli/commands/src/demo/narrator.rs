@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::demo::clients::Clients;
 use crate::demo::group::Group;
 use crate::demo::layout::{CLUSTER, LOCATIONS};
-use crate::demo::screen::{Entry, Tone};
+use crate::demo::screen::{ScreenEvent, Tone};
 
 /// Without a leader the group does not answer, and what the clients see must not wait for that.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -23,7 +23,7 @@ pub(crate) struct Narrator {
     leader: Option<MemberId>,
     /// The number of the next event of each journal, by source and plan.
     next: BTreeMap<(&'static str, Option<u64>), u64>,
-    unshown: Vec<Entry>,
+    unshown: Vec<ScreenEvent>,
 }
 
 impl Narrator {
@@ -35,7 +35,7 @@ impl Narrator {
     }
 
     /// What has happened since the last call, oldest first. A call that is dropped loses nothing.
-    pub(crate) async fn news(&mut self, group: &Group, clients: &Clients) -> Vec<Entry> {
+    pub(crate) async fn news(&mut self, group: &Group, clients: &Clients) -> Vec<ScreenEvent> {
         // The next call reads what this one has missed.
         let _ = timeout(GROUP_TIMEOUT, self.read(group)).await;
         self.unshown.extend(clients.take_entries());
@@ -50,7 +50,8 @@ impl Narrator {
         {
             self.leader = leader;
             let text = format!("member {} ({location}) leads", location.member);
-            self.unshown.push(Entry::now("group", Tone::Plain, text));
+            self.unshown
+                .push(ScreenEvent::now("group", Tone::Plain, text));
         }
         for event in group.call(dns::events()).await?.events {
             self.add(("dns", None), event.number, event.at_ms, event.text);
@@ -77,7 +78,7 @@ impl Narrator {
         let next = self.next.entry(journal).or_default();
         if number >= *next {
             *next = number + 1;
-            self.unshown.push(Entry {
+            self.unshown.push(ScreenEvent {
                 at_ms,
                 source: journal.0,
                 tone: Tone::Plain,

@@ -38,7 +38,7 @@ impl Tone {
 }
 
 /// Something that has happened.
-pub(crate) struct Entry {
+pub(crate) struct ScreenEvent {
     /// Milliseconds since 1970.
     pub(crate) at_ms: u64,
     /// Who says so.
@@ -47,7 +47,7 @@ pub(crate) struct Entry {
     pub(crate) text: String,
 }
 
-impl Entry {
+impl ScreenEvent {
     pub(crate) fn now(source: &'static str, tone: Tone, text: String) -> Self {
         Self {
             at_ms: now_ms(),
@@ -88,7 +88,7 @@ impl Screen {
         )));
     }
 
-    pub(crate) fn show(&self, entry: &Entry) {
+    pub(crate) fn show(&self, entry: &ScreenEvent) {
         let seconds =
             Duration::from_millis(entry.at_ms.saturating_sub(self.started_ms)).as_secs_f64();
         let margin = format!("{seconds:6.1} s  {:8}", entry.source);

@@ -16,7 +16,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use self::cocoa_syncer::cluster_info;
-use self::steps::Step;
+use self::steps::ImportStep;
 use super::secrets::from_file;
 use crate::table::count;
 use crate::{ClientError, Run, Session, resource, terminal};
@@ -52,12 +52,12 @@ impl Run for Import {
         for resource in conversion.resources {
             let get = call(Method::GET, &resource);
             let (existing, precondition) = resource::find(session, get).await?;
-            steps.push(Step::new(resource, existing, precondition));
+            steps.push(ImportStep::new(resource, existing, precondition));
         }
-        let notes = steps.iter().filter_map(Step::note);
+        let notes = steps.iter().filter_map(ImportStep::note);
         let notes: Vec<String> = conversion.notes.into_iter().chain(notes).collect();
         if session.json() {
-            let shown: Vec<Value> = steps.iter().map(Step::as_json).collect();
+            let shown: Vec<Value> = steps.iter().map(ImportStep::as_json).collect();
             session.show_json(&json!({"steps": shown, "notes": notes,
                                       "dry_run": self.dry_run}))?;
         } else {
@@ -66,7 +66,7 @@ impl Run for Import {
         if self.dry_run {
             return print_for_people(session, "nothing was changed");
         }
-        let left: Vec<Step> = steps.into_iter().filter(Step::changes).collect();
+        let left: Vec<ImportStep> = steps.into_iter().filter(ImportStep::changes).collect();
         for step in &left {
             let put = call(Method::PUT, &step.resource).with(&step.document);
             let put = put.only_if(step.precondition.clone());

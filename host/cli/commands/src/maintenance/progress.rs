@@ -8,7 +8,7 @@ use crate::session::{ClientError, Session};
 
 /// What is being done with a node.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum RollStage {
     Draining,
     Restarting,
     Resuming,
@@ -19,7 +19,7 @@ pub(crate) struct Progress<'a> {
     session: &'a Session,
     /// The nodes that are skipped, or were restarted.
     done: Vec<NodeAddr>,
-    last: Option<(NodeAddr, Step)>,
+    last: Option<(NodeAddr, RollStage)>,
 }
 
 impl<'a> Progress<'a> {
@@ -36,16 +36,16 @@ impl<'a> Progress<'a> {
     }
 
     /// Records that a step begins, and prints it.
-    pub(crate) fn enter(&mut self, node: &NodeAddr, step: Step) -> Result<(), ClientError> {
+    pub(crate) fn enter(&mut self, node: &NodeAddr, step: RollStage) -> Result<(), ClientError> {
         self.last = Some((node.clone(), step));
-        if step == Step::Resuming {
+        if step == RollStage::Resuming {
             self.done.push(node.clone());
         }
         let word = match step {
-            Step::Draining => "draining",
-            Step::Restarting => "restarting",
-            Step::Resuming => "resuming",
-            Step::Done => "done",
+            RollStage::Draining => "draining",
+            RollStage::Restarting => "restarting",
+            RollStage::Resuming => "resuming",
+            RollStage::Done => "done",
         };
         self.session.line(&match self.session.json() {
             true => json!({"node": node, "step": word}).to_string(),
@@ -61,12 +61,12 @@ impl<'a> Progress<'a> {
             false => format!("repeat the roll with --skip {}", done.join(",")),
         };
         let (node, state) = match &self.last {
-            None | Some((_, Step::Done)) => {
+            None | Some((_, RollStage::Done)) => {
                 return format!("It leaves no node drained. To go on, {again}");
             }
-            Some((node, Step::Draining)) => (node, "may be drained, and was not restarted"),
-            Some((node, Step::Restarting)) => (node, "is drained, and may be down"),
-            Some((node, Step::Resuming)) => (node, "was restarted, and may still be drained"),
+            Some((node, RollStage::Draining)) => (node, "may be drained, and was not restarted"),
+            Some((node, RollStage::Restarting)) => (node, "is drained, and may be down"),
+            Some((node, RollStage::Resuming)) => (node, "was restarted, and may still be drained"),
         };
         format!(
             "Node {node} {state}. To go on, run `portolan node resume {cluster} {node}`, and {again}"

@@ -10,7 +10,7 @@ use portolan_shards::{ClusterRef, ClusterView, NodeView};
 use serde_json::json;
 
 use crate::maintenance::node::resume;
-use crate::maintenance::progress::{Progress, Step};
+use crate::maintenance::progress::{Progress, RollStage};
 use crate::maintenance::restart::RestartCommand;
 use crate::maintenance::schedule::{fault, lone_master, nodes, obstacle, pending, process};
 use crate::maintenance::wait::{not_yet, parse_timeout, until};
@@ -150,22 +150,22 @@ impl Roller<'_> {
     async fn roll_one(&mut self, node: &NodeView) -> Result<(), ClientError> {
         let (session, name, timeout) = (self.session, &self.roll.cluster, self.roll.timeout);
         let id = node.id.to_string();
-        self.progress.enter(&node.addr, Step::Draining)?;
+        self.progress.enter(&node.addr, RollStage::Draining)?;
         let drain = async || Ok(session.api.call(api::drain_node(name, &id, false)).await?);
         until(session, timeout, drain).await?;
         // After a handover, all must follow the new master before the old one goes.
         let cluster = self.await_health(Some(&node.id)).await?;
         let old_process = self.process_to_replace(find(&cluster, node)?)?;
 
-        self.progress.enter(&node.addr, Step::Restarting)?;
+        self.progress.enter(&node.addr, RollStage::Restarting)?;
         self.command.run(node, timeout).await?;
         if let Some(old_process) = old_process {
             self.await_restart(node, old_process).await?;
         }
 
-        self.progress.enter(&node.addr, Step::Resuming)?;
+        self.progress.enter(&node.addr, RollStage::Resuming)?;
         resume(session, name, &id, timeout).await?;
-        self.progress.enter(&node.addr, Step::Done)
+        self.progress.enter(&node.addr, RollStage::Done)
     }
 
     /// None if the command restarts nothing.

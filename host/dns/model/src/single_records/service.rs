@@ -59,7 +59,7 @@ pub struct Page {
 
 /// One request that changes a zone.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum RecordRequest {
     /// Adds the record.
     Add(Record),
     /// Sets value and TTL of the record with this id.
@@ -89,5 +89,5 @@ pub trait RecordService: Send + Sync {
     async fn objections(&self, records: &[Record]) -> Result<Vec<Option<String>>, ProviderError>;
 
     /// Changes one record.
-    async fn write(&self, zone: &ZoneName, step: &Step) -> Result<(), ProviderError>;
+    async fn write(&self, zone: &ZoneName, step: &RecordRequest) -> Result<(), ProviderError>;
 }

@@ -1,6 +1,6 @@
 //! The requests that turn the records of one key into a desired set (pure).
 
-use super::service::{Record, Step};
+use super::service::{Record, RecordRequest};
 use crate::record::{RecordData, RecordKey, RecordValue};
 
 /// The fewest steps. Records are updated in place, paused after all others are written, and deleted last: so the name
@@ -9,9 +9,9 @@ pub(super) fn steps(
     key: &RecordKey,
     records: &[Record],
     desired: Option<&RecordData>,
-) -> Vec<Step> {
+) -> Vec<RecordRequest> {
     let Some(desired) = desired else {
-        return records.iter().cloned().map(Step::Delete).collect();
+        return records.iter().cloned().map(RecordRequest::Delete).collect();
     };
     let written = |id: &str, value: &RecordValue| Record {
         id: id.to_owned(),
@@ -29,16 +29,16 @@ pub(super) fn steps(
             .position(|it| it.value.content == value.content);
         match place.map(|place| spare.remove(place)) {
             Some(kept) if kept.ttl == desired.ttl && kept.value == *value => {}
-            Some(kept) => steps.push(Step::Update(written(&kept.id, value))),
+            Some(kept) => steps.push(RecordRequest::Update(written(&kept.id, value))),
             None => missing.push(value),
         }
     }
     let mut spare = spare.into_iter();
     steps.extend(missing.into_iter().map(|value| match spare.next() {
-        Some(record) => Step::Update(written(&record.id, value)),
-        None => Step::Add(written("", value)),
+        Some(record) => RecordRequest::Update(written(&record.id, value)),
+        None => RecordRequest::Add(written("", value)),
     }));
-    steps.sort_by_key(|step| matches!(step, Step::Update(it) | Step::Add(it) if !it.value.enabled));
-    steps.extend(spare.cloned().map(Step::Delete));
+    steps.sort_by_key(|step| matches!(step, RecordRequest::Update(it) | RecordRequest::Add(it) if !it.value.enabled));
+    steps.extend(spare.cloned().map(RecordRequest::Delete));
     steps
 }

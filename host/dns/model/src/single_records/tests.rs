@@ -30,12 +30,13 @@ struct State {
 }
 
 impl State {
-    fn write(&mut self, step: &Step) -> Result<(), ProviderError> {
+    fn write(&mut self, step: &RecordRequest) -> Result<(), ProviderError> {
         self.writes += 1;
         if let Some((_, error)) = self.fault.take_if(|(at, _)| *at == self.writes) {
             return Err(error);
         }
-        let (Step::Add(new) | Step::Update(new) | Step::Delete(new)) = step;
+        let (RecordRequest::Add(new) | RecordRequest::Update(new) | RecordRequest::Delete(new)) =
+            step;
         let mut new = new.clone();
         if new.key.rtype.is("CNAME") {
             new.value.content = format!("{}.", new.value.content.to_uppercase());
@@ -48,13 +49,15 @@ impl State {
                 || (it.key == new.key && it.value.content == new.value.content)
         });
         match step {
-            Step::Add(_) if clashes => return Err(ProviderError::Conflict("taken".into())),
-            Step::Add(_) => self.records.push(Record {
+            RecordRequest::Add(_) if clashes => {
+                return Err(ProviderError::Conflict("taken".into()));
+            }
+            RecordRequest::Add(_) => self.records.push(Record {
                 id: format!("new-{}", self.writes),
                 ..new
             }),
-            Step::Update(_) => self.records[at.unwrap()] = new,
-            Step::Delete(_) => drop(self.records.remove(at.unwrap())),
+            RecordRequest::Update(_) => self.records[at.unwrap()] = new,
+            RecordRequest::Delete(_) => drop(self.records.remove(at.unwrap())),
         }
         Ok(())
     }
@@ -109,7 +112,7 @@ impl RecordService for Service {
         Ok(vec![None; records.len()])
     }
 
-    async fn write(&self, _zone: &ZoneName, step: &Step) -> Result<(), ProviderError> {
+    async fn write(&self, _zone: &ZoneName, step: &RecordRequest) -> Result<(), ProviderError> {
         self.0.lock().write(step)
     }
 }
@@ -262,7 +265,7 @@ impl RecordService for Vague {
         self.0.objections(records).await
     }
 
-    async fn write(&self, zone: &ZoneName, step: &Step) -> Result<(), ProviderError> {
+    async fn write(&self, zone: &ZoneName, step: &RecordRequest) -> Result<(), ProviderError> {
         self.0.write(zone, step).await.map_err(blurred)
     }
 }

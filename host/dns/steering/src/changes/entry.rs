@@ -60,7 +60,7 @@ impl Via {
 
 /// What one request changed in a zone. Its deltas are in [`Part`]s.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Entry {
+pub(crate) struct StoredChange {
     /// Milliseconds since 1970, by the clock of the member that took the request.
     pub(crate) at_ms: u64,
     pub(crate) author: String,
@@ -113,7 +113,7 @@ pub(crate) struct Start {
     pub(crate) at_ms: u64,
 }
 
-impl Document for Entry {}
+impl Document for StoredChange {}
 impl Document for Part {}
 impl Document for Start {}
 

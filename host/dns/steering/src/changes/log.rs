@@ -13,7 +13,7 @@ use portolan_steering_store::{
 use portolan_types::{Document, Revision, now_ms};
 
 use crate::changes::delta::{Delta, DeltaState, DeltaSubject};
-use crate::changes::entry::{Entry, Part, Start, part_key, time_in};
+use crate::changes::entry::{Part, Start, StoredChange, part_key, time_in};
 use crate::changes::plan::{RevertPlan, RevertTarget};
 use crate::changes::time::rfc3339;
 use crate::changes::transaction::states_of;
@@ -35,7 +35,7 @@ pub struct ChangeLog {
 /// An entry, and its parts if all of them are kept.
 struct Loaded {
     id: u64,
-    entry: Entry,
+    entry: StoredChange,
     parts: Option<Vec<(String, Record)>>,
 }
 
@@ -108,7 +108,7 @@ impl ChangeLog {
     /// What a revert has to change now. Fails unless all that it goes back over is kept.
     pub fn plan(&self, target: RevertTarget) -> Result<RevertPlan, SteeringError> {
         let entries = match target {
-            RevertTarget::Entry(id) => vec![self.find(id)?],
+            RevertTarget::StoredChange(id) => vec![self.find(id)?],
             RevertTarget::Time(at_ms) => self.since(at_ms)?,
         };
         let mut parts = Vec::new();
@@ -164,7 +164,7 @@ impl ChangeLog {
     }
 
     fn load(&self, (key, record): &(Key, Record)) -> Result<Loaded, SteeringError> {
-        let entry: Entry = decode(key, &record.value)?;
+        let entry: StoredChange = decode(key, &record.value)?;
         let parts = (0..entry.parts.len()).map(|index| {
             let key = part_key(key, index);
             let record = self.state.get(Space::Steering, &key)?;

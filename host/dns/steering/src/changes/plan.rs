@@ -25,7 +25,7 @@ type Current<'a> = &'a mut dyn FnMut(&DeltaSubject) -> Result<Option<DeltaState>
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RevertTarget {
     /// The entry with this number.
-    Entry(u64),
+    StoredChange(u64),
     /// All entries after this time. Milliseconds since 1970.
     Time(u64),
 }
@@ -38,7 +38,7 @@ impl RevertTarget {
         time_zone: Option<&str>,
     ) -> Result<Self, SteeringError> {
         let text = match (entry, as_of) {
-            (Some(id), None) => return Ok(Self::Entry(id)),
+            (Some(id), None) => return Ok(Self::StoredChange(id)),
             (None, Some(text)) => text,
             _ => {
                 let message =
@@ -58,14 +58,14 @@ impl RevertTarget {
 
     pub(crate) fn entry(self) -> Option<u64> {
         match self {
-            Self::Entry(id) => Some(id),
+            Self::StoredChange(id) => Some(id),
             Self::Time(_) => None,
         }
     }
 
     pub(crate) fn time(self) -> Option<u64> {
         match self {
-            Self::Entry(_) => None,
+            Self::StoredChange(_) => None,
             Self::Time(at_ms) => Some(at_ms),
         }
     }

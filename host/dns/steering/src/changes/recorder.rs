@@ -11,7 +11,9 @@ use portolan_types::{Revision, now_ms};
 
 use crate::changes::bounds::Bounds;
 use crate::changes::delta::{ChangeCounts, Delta, DeltaSubject};
-use crate::changes::entry::{ChangeKind, Entry, Part, PartRange, Start, Via, new_key, part_key};
+use crate::changes::entry::{
+    ChangeKind, Part, PartRange, Start, StoredChange, Via, new_key, part_key,
+};
 use crate::changes::plan::{RevertPlan, RevertTarget};
 use crate::changes::transaction::deltas_of;
 
@@ -48,7 +50,7 @@ struct Committed {
 #[derive(Clone)]
 struct OpenEntry {
     key: String,
-    entry: Entry,
+    entry: StoredChange,
     /// The size of its parts. None if they are not kept.
     bytes: Option<u64>,
 }
@@ -148,7 +150,7 @@ impl Recorder {
     fn open(&self, zone: &ZoneName) -> OpenEntry {
         let (at_ms, author) = (now_ms(), self.author.as_ref());
         let target = self.revert.as_ref().map(|(target, _)| *target);
-        let entry = Entry {
+        let entry = StoredChange {
             at_ms,
             author: author.map_or(DAEMON, |it| &it.name).to_owned(),
             kind: self.kind,
@@ -165,7 +167,7 @@ impl Recorder {
         }
     }
 
-    fn kind_of(&self, entry: &Entry, has_service: bool) -> ChangeKind {
+    fn kind_of(&self, entry: &StoredChange, has_service: bool) -> ChangeKind {
         let counts = entry.counts;
         let via = self.author.as_ref().and_then(|it| it.via);
         match entry.kind {

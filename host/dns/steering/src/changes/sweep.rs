@@ -11,7 +11,7 @@ use portolan_steering_store::{SteeringError, SteeringStore, delete_if, keys, put
 use portolan_types::{Revision, now_ms};
 
 use crate::changes::bounds::{Bounds, Fate, Held, LARGE_BYTES, judge};
-use crate::changes::entry::{Entry, Start, parts_of, time_in};
+use crate::changes::entry::{Start, StoredChange, parts_of, time_in};
 use crate::changes::log::start_before;
 
 /// How often the leader looks. Meanwhile a history can exceed its bounds.
@@ -119,7 +119,7 @@ fn held(state: &State, (key, record): (Key, Record)) -> Held {
 /// A large entry has no label: it is no successor of the small ones at its first name.
 fn source_of(state: &State, held: &Held) -> Option<(String, String)> {
     let record = state.get(Space::Steering, &held.key)?;
-    let entry: Entry = decode(&held.key, &record.value).ok()?;
+    let entry: StoredChange = decode(&held.key, &record.value).ok()?;
     let label = match held.part_bytes < LARGE_BYTES {
         true => entry.parts.first()?.first.as_str().split('.').next()?,
         false => "",

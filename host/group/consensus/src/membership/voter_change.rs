@@ -41,7 +41,7 @@ pub(crate) struct Goal {
 impl Document for Goal {}
 
 #[derive(Debug, PartialEq, Eq)]
-enum Step {
+enum VoterStep {
     /// Makes these the voters. With `retain`, former voters become learners.
     SetVoters {
         voters: BTreeSet<MemberId>,
@@ -70,22 +70,22 @@ impl Goal {
     }
 
     /// What `leader` does next; none at the goal.
-    fn next_step(&self, membership: &Membership, leader: MemberId) -> Option<Step> {
+    fn next_step(&self, membership: &Membership, leader: MemberId) -> Option<VoterStep> {
         let present: BTreeSet<MemberId> = membership.voter_ids().collect();
         let mut voters = self.voters.clone();
         // A leader that is left out would not hear how its last writes end.
         if voters.insert(leader) && !self.voters.is_disjoint(&present) {
-            return Some(Step::HandOver);
+            return Some(VoterStep::HandOver);
         }
         if membership.get_joint_config()[..] != *std::slice::from_ref(&voters) {
             let retain = present
                 .difference(&voters)
                 .any(|id| !self.leaving.contains(id));
-            return Some(Step::SetVoters { voters, retain });
+            return Some(VoterStep::SetVoters { voters, retain });
         }
         let is_member = |id: &MemberId| membership.get_node(id).is_some();
         let learners: BTreeSet<_> = self.leaving.iter().copied().filter(is_member).collect();
-        (!learners.is_empty()).then_some(Step::RemoveLearners(learners))
+        (!learners.is_empty()).then_some(VoterStep::RemoveLearners(learners))
     }
 }
 
@@ -180,7 +180,7 @@ impl<'a> VoterChange<'a> {
             let (_, membership) = manager.current_membership().await?;
             let (change, retain) = match self.goal.next_step(&membership, member.id()) {
                 None => break,
-                Some(Step::HandOver) => {
+                Some(VoterStep::HandOver) => {
                     let transferee =
                         transfer::hand_over_among(member.core(), &self.goal.voters).await;
                     if let Err(Error::NotHandedOver { .. }) = transferee {
@@ -188,10 +188,10 @@ impl<'a> VoterChange<'a> {
                     }
                     return transferee.map(ForwardReply::HandedOver);
                 }
-                Some(Step::SetVoters { voters, retain }) => {
+                Some(VoterStep::SetVoters { voters, retain }) => {
                     (ChangeMembers::ReplaceAllVoters(voters), retain)
                 }
-                Some(Step::RemoveLearners(ids)) => (ChangeMembers::RemoveNodes(ids), false),
+                Some(VoterStep::RemoveLearners(ids)) => (ChangeMembers::RemoveNodes(ids), false),
             };
             let what = "the membership change";
             match manager
@@ -304,9 +304,9 @@ mod tests {
         Goal { voters, leaving }
     }
 
-    fn set_voters(voters: &[MemberId], retain: bool) -> Option<Step> {
+    fn set_voters(voters: &[MemberId], retain: bool) -> Option<VoterStep> {
         let voters = set(voters);
-        Some(Step::SetVoters { voters, retain })
+        Some(VoterStep::SetVoters { voters, retain })
     }
 
     #[test]
@@ -315,10 +315,10 @@ mod tests {
         let start = membership(&[&[1, 2, 3]], &[1, 2, 3, 4, 5, 6]);
         assert_eq!(goal.next_step(&start, 1), set_voters(&[1, 4, 5, 6], false));
         let joint = membership(&[&[1, 2, 3], &[1, 4, 5, 6]], &[1, 2, 3, 4, 5, 6]);
-        assert_eq!(goal.next_step(&joint, 2), Some(Step::HandOver));
+        assert_eq!(goal.next_step(&joint, 2), Some(VoterStep::HandOver));
         assert_eq!(goal.next_step(&joint, 5), set_voters(&[4, 5, 6], false));
         let beside = membership(&[&[1, 4, 5, 6]], &[1, 4, 5, 6]);
-        assert_eq!(goal.next_step(&beside, 1), Some(Step::HandOver));
+        assert_eq!(goal.next_step(&beside, 1), Some(VoterStep::HandOver));
         assert_eq!(goal.next_step(&beside, 4), set_voters(&[4, 5, 6], false));
         assert_eq!(
             goal.next_step(&membership(&[&[4, 5, 6]], &[4, 5, 6]), 4),
@@ -334,7 +334,7 @@ mod tests {
         let demoted = membership(&[&[1]], &[1, 2, 3]);
         assert_eq!(
             goal.next_step(&demoted, 1),
-            Some(Step::RemoveLearners(set(&[3])))
+            Some(VoterStep::RemoveLearners(set(&[3])))
         );
     }
 

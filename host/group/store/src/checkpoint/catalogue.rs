@@ -25,7 +25,7 @@ const CACHE_BYTES: u64 = 1 << 20;
 
 /// The content of the catalogue: which rows are valid, and which log entry they reflect.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub(super) struct CatalogueEntry {
     /// The number in the rows file's name.
     pub file: u64,
     /// The valid part of that file.
@@ -39,7 +39,7 @@ pub(super) struct Entry {
 #[derive(Serialize, Deserialize)]
 struct CatalogueRecord {
     version: u8,
-    entry: Entry,
+    entry: CatalogueEntry,
 }
 
 pub(super) struct Catalogue {
@@ -72,7 +72,7 @@ impl Catalogue {
     }
 
     /// The entry; none if the catalogue is new.
-    pub(super) fn read(&self) -> Result<Option<Entry>, CheckpointError> {
+    pub(super) fn read(&self) -> Result<Option<CatalogueEntry>, CheckpointError> {
         let Some(bytes) = self.db.get(KEY)? else {
             return Ok(None);
         };
@@ -107,7 +107,7 @@ impl Catalogue {
     }
 
     /// Returns when the entry is on disk.
-    pub(super) fn write(&self, entry: &Entry) -> Result<(), CheckpointError> {
+    pub(super) fn write(&self, entry: &CatalogueEntry) -> Result<(), CheckpointError> {
         let stored = CatalogueRecord {
             version: VERSION,
             entry: entry.clone(),
@@ -205,7 +205,7 @@ mod tests {
         let txn = Txn::new().delete(Space::User, "a").delete(Space::User, "b");
         let entry = |index| {
             let payload = Payload::Normal(Command(txn.clone().into()));
-            Some(crate::raft::Entry {
+            Some(crate::raft::CatalogueEntry {
                 log_id: id(index),
                 payload,
             })

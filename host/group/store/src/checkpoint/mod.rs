@@ -16,7 +16,7 @@ mod thread;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use self::catalogue::{Catalogue, Entry};
+use self::catalogue::{Catalogue, CatalogueEntry};
 pub use self::error::CheckpointError;
 use self::rows::{Extent, RowsFile};
 pub use self::thread::{CheckpointMetrics, Checkpointer};
@@ -36,7 +36,7 @@ pub struct Checkpoint {
     root: PathBuf,
     catalogue: Catalogue,
     rows: RowsFile,
-    entry: Entry,
+    entry: CatalogueEntry,
 }
 
 impl Checkpoint {
@@ -66,9 +66,9 @@ impl Checkpoint {
                 }
                 let rows = RowsFile::create(&rows_path(root, 1))?;
                 File::open(root)?.sync_all()?;
-                let entry = Entry {
+                let entry = CatalogueEntry {
                     file: 1,
-                    ..Entry::default()
+                    ..CatalogueEntry::default()
                 };
                 catalogue.write(&entry)?;
                 (rows, entry)
@@ -141,7 +141,7 @@ impl Checkpoint {
             .iter()
             .map(|((space, key), record)| (*space, key.clone(), record.clone()));
         let extent = self.rows.append(self.entry.extent, rows)?;
-        self.enter(Entry {
+        self.enter(CatalogueEntry {
             file: self.entry.file,
             extent,
             applied: changes.applied,
@@ -161,7 +161,7 @@ impl Checkpoint {
             .map(|(space, key, record)| (space, key, Some(record)));
         let extent = rows.append(Extent::default(), all)?;
         File::open(&self.root)?.sync_all()?;
-        self.enter(Entry {
+        self.enter(CatalogueEntry {
             file: number,
             extent,
             applied: state.applied,
@@ -172,7 +172,7 @@ impl Checkpoint {
     }
 
     /// Writes the entry to the catalogue, which makes its rows the valid ones.
-    fn enter(&mut self, entry: Entry) -> Result<(), CheckpointError> {
+    fn enter(&mut self, entry: CatalogueEntry) -> Result<(), CheckpointError> {
         self.catalogue.write(&entry)?;
         self.entry = entry;
         Ok(())

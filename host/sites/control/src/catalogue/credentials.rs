@@ -11,7 +11,7 @@ use portolan_types::Document;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::{Entry, all_hooks, delete, find, put, view};
+use super::{NamedDocument, all_hooks, delete, find, put, view};
 use crate::store::{SPACE, SiteStore};
 
 /// The documents with secrets.
@@ -26,7 +26,7 @@ struct SealedCredential {
 
 impl Document for SealedCredential {}
 
-impl Entry for SealedCredential {
+impl NamedDocument for SealedCredential {
     const KEYS: &'static str = "sites/credentials/";
     const KIND: &'static str = "credential";
 }

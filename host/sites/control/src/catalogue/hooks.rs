@@ -5,11 +5,11 @@ use portolan_consensus::Revision;
 use portolan_consensus::documents::Stored;
 use portolan_site_model::{Hook, SitesError};
 
-use super::{Credentials, Entry, check_site, delete, find, put};
+use super::{Credentials, NamedDocument, check_site, delete, find, put};
 use crate::forecaster::Forecaster;
 use crate::store::SiteStore;
 
-impl Entry for Hook {
+impl NamedDocument for Hook {
     const KEYS: &'static str = "sites/hooks/";
     const KIND: &'static str = "hook";
 }

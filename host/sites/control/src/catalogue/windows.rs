@@ -7,7 +7,7 @@ use portolan_site_model::{SitesError, Window, WindowView};
 use portolan_types::{Document, now_ms};
 use serde::{Deserialize, Serialize};
 
-use super::{Entry, check_site, delete, find, put, view};
+use super::{NamedDocument, check_site, delete, find, put, view};
 use crate::forecaster::Forecaster;
 use crate::store::SiteStore;
 
@@ -22,7 +22,7 @@ pub(crate) struct ScheduledWindow {
 
 impl Document for ScheduledWindow {}
 
-impl Entry for ScheduledWindow {
+impl NamedDocument for ScheduledWindow {
     const KEYS: &'static str = "sites/windows/";
     const KIND: &'static str = "window";
 }

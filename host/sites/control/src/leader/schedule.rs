@@ -5,7 +5,7 @@ use portolan_consensus::documents::{Stored, guarded_put};
 use portolan_site_model::{Direction, Plan, PlanState, SitesError, WindowAction};
 use portolan_types::now_ms;
 
-use crate::catalogue::{Entry as _, ScheduledWindow};
+use crate::catalogue::{NamedDocument as _, ScheduledWindow};
 use crate::sites::Sites;
 
 /// A window opens late for as long as it lasts, within these bounds. After that, nobody expects it any more.

@@ -5,7 +5,7 @@ use portolan_site_model::PlanState::{Done, Refused, RolledBack};
 use portolan_types::now_ms;
 
 use super::*;
-use crate::catalogue::{Entry as _, ScheduledWindow};
+use crate::catalogue::{NamedDocument as _, ScheduledWindow};
 use crate::store::SPACE;
 
 fn window(fields: Value) -> Window {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::fields::{parse, without};
 use crate::schema::{entry_schema, secret};
-use crate::section::Entry;
+use crate::section::SectionEntry;
 
 /// The path of its secret.
 pub(crate) const TLS_KEY: &str = "tls.key";
@@ -54,8 +54,8 @@ pub(super) fn normal(given: &Value) -> Result<Value, InvalidField> {
 
 /// The settings to store, with the given key or else the stored one.
 pub(super) fn wanted(
-    before: &Entry,
-    after: &Entry,
+    before: &SectionEntry,
+    after: &SectionEntry,
     is_rehearsal: bool,
 ) -> Result<Option<TlsSettings>, InvalidField> {
     let Some(fields) = after.fields.get("tls") else {

@@ -10,7 +10,7 @@ use crate::table::json_text;
 use crate::terminal::Inert;
 
 /// A resource, and what an import does to it.
-pub(super) struct Step {
+pub(super) struct ImportStep {
     pub(super) resource: ImportedResource,
     /// The new document, with the secrets that it is created with.
     pub(super) document: Value,
@@ -21,7 +21,7 @@ pub(super) struct Step {
     pub(super) precondition: Option<Precondition>,
 }
 
-impl Step {
+impl ImportStep {
     /// What an import does to a resource, given the document that exists.
     pub(super) fn new(
         resource: ImportedResource,
@@ -134,7 +134,7 @@ fn changed(before: &Fields, after: &Fields, given: &Fields) -> Vec<(String, Valu
 }
 
 /// Like a diff: a line for each resource with its changes, then the notes.
-pub(super) fn steps_text(steps: &[Step], notes: &[String], colours: bool) -> Inert {
+pub(super) fn steps_text(steps: &[ImportStep], notes: &[String], colours: bool) -> Inert {
     let mut lines: Vec<Inert> = steps.iter().map(|step| line(step, colours)).collect();
     lines.extend(notes.iter().map(|note| {
         let style = Style::new().fg(Color::Yellow).force_styling(colours);
@@ -143,7 +143,7 @@ pub(super) fn steps_text(steps: &[Step], notes: &[String], colours: bool) -> Ine
     Inert::join(lines, "\n")
 }
 
-fn line(step: &Step, colours: bool) -> Inert {
+fn line(step: &ImportStep, colours: bool) -> Inert {
     let name = format!("{} {}", step.resource.kind.word(), step.resource.name);
     let (sign, style) = match step.word() {
         "create" => ("+", Style::new().fg(Color::Green)),
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn what_is_new_is_made_with_its_secrets_which_are_not_shown() {
-        let step = Step::new(account(), None, None);
+        let step = ImportStep::new(account(), None, None);
         assert!(step.is_new && step.changes());
         let expected = json!({"plugin": "alidns", "zones": ["a.example"],
                               "credentials": {"key": "hunter2"}});
@@ -211,13 +211,13 @@ mod tests {
             "name": "ali", "plugin": "alidns", "zones": ["b.example"],
             "settings": {"endpoint": "x"}, "credentials": {"key": "set"}
         }));
-        let first = Step::new(account(), Some(existing), None);
+        let first = ImportStep::new(account(), Some(existing), None);
         let expected = json!({
             "name": "ali", "plugin": "alidns", "zones": ["b.example", "a.example"],
             "settings": {"endpoint": "x"}, "credentials": {"key": "set"}
         });
         assert_eq!(first.document, expected);
-        let again = Step::new(account(), Some(object(first.document.clone())), None);
+        let again = ImportStep::new(account(), Some(object(first.document.clone())), None);
         assert!(!again.changes(), "a second time there is nothing to do");
         let shown = steps_text(&[again], &["look out".into()], false).to_string();
         assert_eq!(shown, "= provider ali: stays as it is\n? look out");
@@ -236,9 +236,9 @@ mod tests {
         let first = json!({"line": "CT", "priority": 10});
         let existing = object(json!({"name": "Shanghai", "lines": [first, "CU"],
                                      "addresses": {"ipv4": ["192.0.2.2"]}}));
-        let same = Step::new(site(json!(["CU", "CT"])), Some(existing.clone()), None);
+        let same = ImportStep::new(site(json!(["CU", "CT"])), Some(existing.clone()), None);
         assert!(!same.changes());
-        let other = Step::new(site(json!(["CMCC", "CT"])), Some(existing), None);
+        let other = ImportStep::new(site(json!(["CMCC", "CT"])), Some(existing), None);
         assert!(other.changes());
         let document = &other.document;
         assert_eq!(document["lines"], json!(["CMCC", first]));
@@ -247,7 +247,7 @@ mod tests {
         let mut unknown = site(json!(["CT"]));
         unknown.initial.clear();
         assert_eq!(
-            Step::new(unknown, None, None).note().unwrap(),
+            ImportStep::new(unknown, None, None).note().unwrap(),
             "it has none"
         );
     }

@@ -7,7 +7,7 @@ use portolan_consensus::documents::{decode, encode};
 use portolan_types::Document;
 use serde_json::Value;
 
-use crate::changes::entry::{Entry, Part, Start};
+use crate::changes::entry::{Part, Start, StoredChange};
 
 fn assert_kept<D: Document>(key: &str) {
     let all: Value = serde_json::from_str(include_str!("level_2.json")).unwrap();
@@ -19,7 +19,7 @@ fn assert_kept<D: Document>(key: &str) {
 /// Every later release must read the documents of feature level 2 without a loss.
 #[test]
 fn every_field_is_read_and_written_again() {
-    assert_kept::<Entry>("change");
+    assert_kept::<StoredChange>("change");
     assert_kept::<Part>("change-part");
     assert_kept::<Start>("change-start");
 }

@@ -50,10 +50,15 @@ impl Past {
     /// The plan that reverts some entries. Conflicts end in `!`.
     fn revert(&self, entries: std::ops::Range<usize>) -> Vec<String> {
         let (recorded, all) = (self.entries[entries].concat(), self.entries.concat());
-        let plan = RevertPlan::new(&zone(), RevertTarget::Entry(1), recorded, &mut |subject| {
-            let last = all.iter().rfind(|it| it.subject == *subject);
-            Ok(last.and_then(|it| it.after.clone()))
-        });
+        let plan = RevertPlan::new(
+            &zone(),
+            RevertTarget::StoredChange(1),
+            recorded,
+            &mut |subject| {
+                let last = all.iter().rfind(|it| it.subject == *subject);
+                Ok(last.and_then(|it| it.after.clone()))
+            },
+        );
         let plan = plan.unwrap();
         let mark = |delta: &Delta| {
             if plan.conflicts.contains(&delta.subject) {

@@ -71,7 +71,10 @@ async fn several_transactions_are_one_entry_that_has_what_was_committed() {
 
     let log = log(&store).await;
     assert_eq!(
-        log.plan(RevertTarget::Entry(id)).unwrap().counts().deleted,
+        log.plan(RevertTarget::StoredChange(id))
+            .unwrap()
+            .counts()
+            .deleted,
         500
     );
     let window = DiffWindow {
@@ -113,7 +116,7 @@ async fn what_exceeds_a_bound_is_never_reverted_in_part() {
     assert_eq!(stored("change-part/").await, 0);
     let refusal = async |target| log(&store).await.plan(target).unwrap_err();
     assert_eq!(
-        refusal(RevertTarget::Entry(huge.id)).await.kind(),
+        refusal(RevertTarget::StoredChange(huge.id)).await.kind(),
         ErrorKind::Conflict
     );
     let early = refusal(RevertTarget::Time(huge.at_ms - 1))
