@@ -71,11 +71,11 @@ impl WantedRecords {
         let set = parse::<RecordSpec>(record).and_then(|spec| spec.check(zone));
         let set = set.map_err(|error| StateProblem::new(&path(index), &error.at, error.message))?;
         match self.sets.entry(set.key.clone()) {
-            SectionEntry::Vacant(free) => {
+            Entry::Vacant(free) => {
                 free.insert((index, set));
                 Ok(())
             }
-            SectionEntry::Occupied(first) => {
+            Entry::Occupied(first) => {
                 let message = format!("{} is defined twice; join the values", set.key);
                 Err(StateProblem::twice(
                     &path(index),

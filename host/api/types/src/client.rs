@@ -8,7 +8,7 @@
 //! * `login`, `authority`: the token that the client shows, and whose certificates it trusts.
 
 mod authority;
-mod client;
+mod calls;
 mod error;
 mod link;
 mod login;
@@ -17,7 +17,7 @@ mod reply;
 mod server;
 mod stream;
 
-pub use client::Client;
+pub use calls::Client;
 pub use error::{CallError, SetupError};
 pub use login::{CA_VARIABLE, Login, TOKEN_FILE_VARIABLE, TOKEN_VARIABLE, TokenSource};
 pub use reply::{Reply, read};

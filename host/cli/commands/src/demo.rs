@@ -4,7 +4,7 @@
 //! * `layout`, `servers`, `web`, `setup`: what runs where, and how it is configured.
 //! * `process`, `directory`: child processes and data that do not outlive the demo.
 //! * `clients`: they resolve, request and write all the time, and count.
-//! * `command`, `input`, `demo`: what a user can ask for, and how it is carried out.
+//! * `command`, `input`, `actions`: what a user can ask for, and how it is carried out.
 //! * `narrator`, `screen`: what the terminal shows.
 //! * `proxy`: the console, with the demo's bar.
 //!
@@ -12,7 +12,7 @@
 
 mod clients;
 mod command;
-mod demo;
+mod actions;
 mod directory;
 mod group;
 mod input;

@@ -20,8 +20,6 @@ mod server;
 mod twin;
 mod webhook;
 
-pub use acme::AcmeCommand;
-pub use daemon::Daemon;
-pub use error::GatewayError;
-pub use records::Records;
-pub use webhook::WebhookProvider;
+pub(crate) use acme::AcmeCommand;
+pub(crate) use error::GatewayError;
+pub(crate) use webhook::WebhookProvider;

@@ -13,5 +13,5 @@ mod samples;
 mod schedule;
 mod wait;
 
-pub use node::{DrainNode, ResumeNode};
-pub use roll::Roll;
+pub(crate) use node::{DrainNode, ResumeNode};
+pub(crate) use roll::Roll;

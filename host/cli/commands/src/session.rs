@@ -6,7 +6,7 @@
 //! ```
 //!
 //! * `connection`, `group`: which group a command asks, and with which token. `contexts` names groups.
-//! * `session`, `error`: its calls, what it prints of their answers, and how it fails.
+//! * `calls`, `error`: its calls, what it prints of their answers, and how it fails.
 //! * [`input`], [`terminal`]: files and secrets that it reads; the one place where it prints.
 //! * [`table`], [`outline`]: layouts for people.
 
@@ -16,7 +16,7 @@ mod error;
 mod group;
 pub mod input;
 pub mod outline;
-mod session;
+mod calls;
 pub mod table;
 pub mod terminal;
 
@@ -25,4 +25,4 @@ pub use connection::{
 };
 pub use contexts::ContextCommand;
 pub use error::{ClientError, EXIT_CODES};
-pub use session::{Session, for_people};
+pub use calls::{Session, for_people};

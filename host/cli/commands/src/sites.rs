@@ -1,7 +1,7 @@
 //! `portolan site`: what the loss of a site would do, and the plans that move it.
 //!
 //! * `command`: the commands. `flags`: how their values are read.
-//! * `sites`, `check`, `plan`: what stands at a site, its forecast, and its plans. `follow` waits for a plan.
+//! * `listing`, `check`, `plan`: what stands at a site, its forecast, and its plans. `follow` waits for a plan.
 //! * `hook`, `credential`, `window`: the documents that an operator sets. `edit` changes one.
 //! * `forecast_text`, `plan_text`, `layout`: the output for people. These are pure.
 
@@ -16,7 +16,7 @@ mod hook;
 mod layout;
 mod plan;
 mod plan_text;
-mod sites;
+mod listing;
 mod window;
 
 pub use command::SiteCommand;

@@ -76,7 +76,7 @@ impl Node {
 
 /// What to do next. A relocation is done when a step has neither successors nor errors.
 #[derive(Debug)]
-pub struct RelocationStep {
+pub(crate) struct RelocationStep {
     /// The cluster to store, before anything else is done.
     pub cluster: Cluster,
     /// The events to store with it.
@@ -89,7 +89,7 @@ pub struct RelocationStep {
 
 impl RelocationStep {
     /// `outlooks` is the forecast of the relocation, from the same survey. With `force`, what cannot move stays.
-    pub fn decide(
+    pub(crate) fn decide(
         survey: Survey<'_>,
         relocation: Relocation<'_>,
         outlooks: &[ShardOutlook],

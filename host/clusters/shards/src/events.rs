@@ -100,13 +100,13 @@ impl fmt::Display for EventKind {
 }
 
 /// An event that is not stored yet.
-pub type NewEvent = (EventKind, String);
+pub(crate) type NewEvent = (EventKind, String);
 
 /// The amount of a loss that could not be counted.
-pub const UNKNOWN_AMOUNT: &str = "an unknown number of writes, or none";
+pub(crate) const UNKNOWN_AMOUNT: &str = "an unknown number of writes, or none";
 
 /// The event that counts lost writes. `amount` is such as "at least 12 writes".
-pub fn writes_lost(index: usize, amount: &str, cause: &str) -> NewEvent {
+pub(crate) fn writes_lost(index: usize, amount: &str, cause: &str) -> NewEvent {
     let text = format!("shard {index} has lost {amount}: {cause}");
     (EventKind::WritesLost, text)
 }

@@ -18,10 +18,10 @@ use crate::model::Cluster;
 use crate::names::{ClusterRef, Name};
 
 /// The prefix of the keys of namespaces.
-pub const NAMESPACES: &str = "namespace/";
+pub(crate) const NAMESPACES: &str = "namespace/";
 
 /// The key of a namespace.
-pub fn namespace(namespace: &Name) -> String {
+pub(crate) fn namespace(namespace: &Name) -> String {
     format!("{NAMESPACES}{namespace}")
 }
 
@@ -29,43 +29,43 @@ pub fn namespace(namespace: &Name) -> String {
 pub const CLUSTERS: &str = "cluster/";
 
 /// The key of a cluster.
-pub fn cluster(cluster: &ClusterRef) -> String {
+pub(crate) fn cluster(cluster: &ClusterRef) -> String {
     format!("{CLUSTERS}{cluster}")
 }
 
 /// The key of a cluster's events.
-pub fn events(cluster: &ClusterRef) -> String {
+pub(crate) fn events(cluster: &ClusterRef) -> String {
     format!("events/{cluster}")
 }
 
 /// The key of a cluster's migrations.
-pub fn migrations(cluster: &ClusterRef) -> String {
+pub(crate) fn migrations(cluster: &ClusterRef) -> String {
     format!("migrations/{cluster}")
 }
 
 /// The key of the last readings of a cluster's masters.
-pub fn sequences(cluster: &ClusterRef) -> String {
+pub(crate) fn sequences(cluster: &ClusterRef) -> String {
     format!("reached/{cluster}")
 }
 
 /// The key of a cluster's plans.
-pub fn plans(cluster: &ClusterRef) -> String {
+pub(crate) fn plans(cluster: &ClusterRef) -> String {
     format!("plans/{cluster}")
 }
 
 /// The key by which a cluster owns an address.
-pub fn address(addr: &NodeAddr) -> String {
+pub(crate) fn address(addr: &NodeAddr) -> String {
     format!("address/{addr}")
 }
 
 /// The key by which a cluster owns a node's id.
-pub fn node(id: &NodeId) -> String {
+pub(crate) fn node(id: &NodeId) -> String {
     format!("node/{id}")
 }
 
 /// The keys that only one cluster can own: the addresses and ids of its nodes, each with the address of its
 /// node. A server can have several addresses, but only one id.
-pub fn owned_keys(cluster: &Cluster) -> BTreeMap<String, &NodeAddr> {
+pub(crate) fn owned_keys(cluster: &Cluster) -> BTreeMap<String, &NodeAddr> {
     let nodes = cluster.nodes().map(|(_, node)| node);
     let keys = nodes.flat_map(|node| {
         let id = self::node(&node.id);

@@ -13,7 +13,7 @@ use crate::model::Cluster;
 /// How many finished migrations are kept.
 const KEPT: usize = 100;
 /// After this many failures, a migration waits for an operator.
-pub const MAX_ATTEMPTS: u32 = 5;
+pub(crate) const MAX_ATTEMPTS: u32 = 5;
 /// A migration that runs longer than this lets others pass, in milliseconds.
 const SLOW_MS: u64 = 300_000;
 /// The pause after the first failure, in milliseconds. It doubles with each further one.
@@ -215,7 +215,7 @@ impl JobView {
 
 /// A cluster's migrations, oldest first. One runs at a time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Migrations {
+pub(crate) struct Migrations {
     next: u64,
     /// Oldest first.
     pub jobs: VecDeque<Job>,
@@ -225,12 +225,12 @@ impl Document for Migrations {}
 
 impl Migrations {
     /// The migration with this id.
-    pub fn get_mut(&mut self, id: u64) -> Option<&mut Job> {
+    pub(crate) fn get_mut(&mut self, id: u64) -> Option<&mut Job> {
         self.jobs.iter_mut().find(|job| job.id == id)
     }
 
     /// The job whose turn it is: the one that is running, otherwise the first that may begin.
-    pub fn current(&self, now_ms: u64) -> Option<&Job> {
+    pub(crate) fn current(&self, now_ms: u64) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
         jobs.clone()
             .find(|job| job.state.is_under_way())
@@ -241,7 +241,7 @@ impl Migrations {
 
     /// The jobs that take turns: the current one, and the slow ones. A job that is not running yet passes
     /// slow ones only if it does not involve their shards.
-    pub fn due(&self, cluster: &Cluster, now_ms: u64) -> Vec<&Job> {
+    pub(crate) fn due(&self, cluster: &Cluster, now_ms: u64) -> Vec<&Job> {
         let slow = self.jobs.iter().filter(|job| job.is_slow(now_ms));
         let mut due: Vec<&Job> = slow.collect();
         let shards = |job: &Job| [cluster.owner(job.slots), cluster.index_of(job.target)];
@@ -264,13 +264,13 @@ impl Migrations {
     }
 
     /// An unfinished job that involves these slots.
-    pub fn about(&self, slots: SlotRange) -> Option<&Job> {
+    pub(crate) fn about(&self, slots: SlotRange) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
         jobs.find(|job| !job.state.is_over() && job.slots.overlaps(slots))
     }
 
     /// An unfinished job with this shard as its target.
-    pub fn towards(&self, shard: u64) -> Option<&Job> {
+    pub(crate) fn towards(&self, shard: u64) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
         jobs.find(|job| !job.state.is_over() && job.target == shard)
     }
@@ -301,13 +301,13 @@ impl Migrations {
     }
 
     /// Adds a migration in front of all others.
-    pub fn add_first(&mut self, slots: SlotRange, target: u64) {
+    pub(crate) fn add_first(&mut self, slots: SlotRange, target: u64) {
         let job = self.job(slots, target, false);
         self.jobs.push_front(job);
     }
 
     /// Adds a migration and returns its id.
-    pub fn add(&mut self, slots: SlotRange, target: u64, slot_only: bool) -> u64 {
+    pub(crate) fn add(&mut self, slots: SlotRange, target: u64, slot_only: bool) -> u64 {
         let job = self.job(slots, target, slot_only);
         let id = job.id;
         self.jobs.push_back(job);
@@ -325,7 +325,7 @@ impl Migrations {
 ///
 /// # Errors
 /// A sentence for the user if a part has no owner to move from.
-pub fn parts(
+pub(crate) fn parts(
     cluster: &Cluster,
     ranges: &[SlotRange],
     target: usize,

@@ -13,7 +13,7 @@ use portolan_engine::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use self::node::NewNode;
+pub(crate) use self::node::NewNode;
 pub use self::node::{Node, Outage};
 use crate::automatic::Automatic;
 use crate::error::{ShardsError, TopologyError};
@@ -233,7 +233,7 @@ impl Document for Cluster {}
 /// A namespace, which holds clusters. It lists them, so that no cluster can be added to a namespace that is
 /// being deleted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Namespace {
+pub(crate) struct Namespace {
     /// Their names.
     pub clusters: BTreeSet<Name>,
 }
@@ -378,7 +378,7 @@ ClusterMode::ReplicaSet => Err(ShardsError::Conflict("this is a replica set: it 
 }
 
 /// The error for an index without a shard.
-pub fn no_shard(index: usize, count: usize) -> ShardsError {
+pub(crate) fn no_shard(index: usize, count: usize) -> ShardsError {
     ShardsError::NotFound(format!(
         "shard {index}; the cluster has the shards 0 to {}",
         count.saturating_sub(1)
@@ -387,11 +387,11 @@ pub fn no_shard(index: usize, count: usize) -> ShardsError {
 
 /// Samples for tests.
 #[cfg(test)]
-pub mod samples {
+pub(crate) mod samples {
     use super::*;
 
     /// A node on a port of 127.0.0.1.
-    pub fn new(port: usize) -> NewNode {
+    pub(crate) fn new(port: usize) -> NewNode {
         NewNode {
             id: NodeId::random(),
             addr: format!("127.0.0.1:{port}").parse().unwrap(),
@@ -404,7 +404,7 @@ pub mod samples {
     }
 
     /// A cluster of nodes on the ports from 1 on.
-    pub fn cluster(shards: usize, per_shard: usize) -> Cluster {
+    pub(crate) fn cluster(shards: usize, per_shard: usize) -> Cluster {
         let nodes = (1..=shards * per_shard).map(new).collect();
         Cluster::lay_out(EngineKind::Kvrocks, nodes, per_shard).unwrap()
     }

@@ -10,7 +10,7 @@ use crate::model::{Cluster, NewNode, Node, Shard};
 use crate::names::Name;
 
 /// The priority of a server whose operator has set none.
-pub const DEFAULT_PRIORITY: u32 = 100;
+pub(crate) const DEFAULT_PRIORITY: u32 = 100;
 
 /// What an operator says about a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -40,7 +40,7 @@ impl Placement {
 
 /// Orders nodes so that each `per_shard` consecutive ones are at as many sites and hosts as possible. The first of
 /// them has the best priority, and among equals is on the host with the fewest masters.
-pub fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> {
+pub(crate) fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> {
     let count = (nodes.len() / per_shard).max(1);
     let given: HashMap<_, _> = nodes
         .iter()
@@ -92,7 +92,7 @@ impl Shard {
 }
 
 /// One sentence for each shard whose nodes are all in one place, and for a site that would go on alone.
-pub fn warnings(cluster: &Cluster) -> impl Iterator<Item = String> {
+pub(crate) fn warnings(cluster: &Cluster) -> impl Iterator<Item = String> {
     in_one_place(cluster).chain(self_sufficient_site(cluster))
 }
 

@@ -6,7 +6,7 @@ use crate::model::{Cluster, Node, Shard};
 use crate::placement::DEFAULT_PRIORITY;
 
 /// The result of probing a node.
-pub type ProbeResult = Result<Probe, NodeError>;
+pub(crate) type ProbeResult = Result<Probe, NodeError>;
 
 /// A shard, and what its nodes have answered.
 #[derive(Clone, Copy)]

@@ -11,7 +11,7 @@ use crate::model::Cluster;
 pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<Cluster>()];
 
 /// The context of the settings for TLS.
-pub const TLS_CONTEXT: &str = "shards/tls";
+pub(crate) const TLS_CONTEXT: &str = "shards/tls";
 
 impl Sealed for Cluster {
     const SPACE: Space = Space::Shards;
@@ -38,6 +38,6 @@ impl Sealed for Cluster {
 }
 
 /// The context of a node's password.
-pub fn context(id: &NodeId) -> String {
+pub(crate) fn context(id: &NodeId) -> String {
     format!("shards/node/{id}/password")
 }

@@ -13,7 +13,7 @@ use crate::probed::{ProbeResult, ProbedShard};
 
 /// A cluster, and what its nodes have said. Both lists are in the order of [`Cluster::nodes`].
 #[derive(Clone, Copy)]
-pub struct Survey<'a> {
+pub(crate) struct Survey<'a> {
     /// The cluster.
     pub cluster: &'a Cluster,
     /// The probes.
@@ -24,12 +24,12 @@ pub struct Survey<'a> {
 
 impl<'a> Survey<'a> {
     /// The shards with their probes.
-    pub fn shards(self) -> impl Iterator<Item = ProbedShard<'a>> {
+    pub(crate) fn shards(self) -> impl Iterator<Item = ProbedShard<'a>> {
         self.cluster.probed(self.seen)
     }
 
     /// The settings of a node.
-    pub fn settings_of(self, id: &NodeId) -> FailoverSettings {
+    pub(crate) fn settings_of(self, id: &NodeId) -> FailoverSettings {
         let mut all = self.cluster.nodes().zip(self.settings);
         all.find(|((_, node), _)| node.id == *id)
             .map(|(_, it)| *it)
@@ -37,7 +37,7 @@ impl<'a> Survey<'a> {
     }
 
     /// The shards whose master is at `site` and answers, as they leave it: for the site `to`, if possible.
-    pub fn leaving(self, site: &str, to: Option<&str>) -> Vec<ShardOutlook> {
+    pub(crate) fn leaving(self, site: &str, to: Option<&str>) -> Vec<ShardOutlook> {
         let leaving = self.shards().filter_map(|shard| {
             let (master, _) = shard.master().filter(|(it, seen)| it.is_at(site) && seen.is_ok())?;
             let is_astray = |node: &Node| to.is_some_and(|to| !node.is_at(to));
@@ -58,7 +58,7 @@ impl<'a> Survey<'a> {
     }
 
     /// The shards that get their master back when `site` returns, or have a node there that cannot return.
-    pub fn returning(self, site: &str) -> Vec<ShardOutlook> {
+    pub(crate) fn returning(self, site: &str) -> Vec<ShardOutlook> {
         let returning = self.shards().filter_map(|shard| {
             let mut replicas = shard.replicas().filter(|(_, seen)| failure(seen).is_none());
             let former = replicas.find(|(node, _)| node.awaits_role(site));
@@ -86,7 +86,7 @@ impl<'a> Survey<'a> {
     }
 
     /// The successors of the masters that answer at the sites `from`. Each is at the first of `to` that has one.
-    pub fn joining(self, from: &BTreeSet<String>, to: &[String]) -> Vec<NodeId> {
+    pub(crate) fn joining(self, from: &BTreeSet<String>, to: &[String]) -> Vec<NodeId> {
         let joining = self.shards().filter_map(|shard| {
             shard
                 .master()

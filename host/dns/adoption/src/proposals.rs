@@ -9,8 +9,9 @@ mod proposal;
 mod proposer;
 mod sites;
 
-pub use proposal::{Proposals, ProposedSite, ServiceChoices, ServiceProposal};
-pub use proposer::Proposer;
+pub(crate) use proposal::ServiceProposal;
+pub use proposal::{Proposals, ServiceChoices};
+pub(crate) use proposer::Proposer;
 
 #[cfg(test)]
 mod tests;

@@ -15,7 +15,6 @@ use std::sync::Arc;
 
 use portolan_consensus::{Feature, Member};
 use portolan_steering_store::{SteeringError, SteeringStore};
-use portolan_types::Revision;
 
 pub use self::bindings::{AccountZones, BindingSpec, BindingView, Bindings};
 pub use self::bindings::{GRANT_FIELDS, changed_grant};

@@ -1,6 +1,6 @@
 //! Imported line data: named sources of networks, which the group stores and every member merges into one table.
 //!
-//! * `line_data`: the entry point, with what operators ask for. `spec`, `view`: their requests and the answers.
+//! * `operations`: the entry point, with what operators ask for. `spec`, `view`: their requests and the answers.
 //! * `source`: the stored document. `store`: writes it, and its networks in chunks.
 //! * `current`: what a member makes of the store.
 //! * `schedule`: the leader's work. `download` fetches a file.
@@ -10,7 +10,7 @@
 mod current;
 mod download;
 mod error;
-mod line_data;
+mod operations;
 mod reader;
 mod schedule;
 mod settings;
@@ -21,7 +21,7 @@ mod view;
 
 pub use download::{DownloadOptions, Downloader};
 pub use error::LineDataError;
-pub use line_data::LineData;
+pub use operations::LineData;
 pub use source::SEALED;
 pub use spec::{LineImport, LineSourceSpec};
 pub use view::{LineDataView, LineSourceStatus, LineSourceView};

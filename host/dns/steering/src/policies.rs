@@ -1,6 +1,6 @@
 //! The steering policies of services: plugins that propose who serves the lines.
 //!
-//! * `policies`: [`Policies`] finds the plugin of a service, and checks it before the service is stored.
+//! * `lookup`: [`Policies`] finds the plugin of a service, and checks it before the service is stored.
 //! * `adviser`: the leader's loop, which calls a policy when its `input` has changed. It runs beside the decision on
 //!   lines and only leaves `advices` for it, so no failover waits for a policy.
 //! * `figures`: the demand and the load that operators report. `status`: failures and warnings, and their troubles.
@@ -11,10 +11,10 @@ mod advices;
 mod adviser;
 mod figures;
 mod input;
-mod policies;
+mod lookup;
 mod status;
 
 pub use advices::Advices;
 pub use figures::figures;
-pub use policies::Policies;
+pub use lookup::Policies;
 pub use status::{status, troubles};

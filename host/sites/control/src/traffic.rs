@@ -12,11 +12,11 @@ mod followers;
 mod forecast;
 mod nodes;
 mod provider_trial;
+mod site_traffic;
 mod sites;
 mod spares;
 #[cfg(test)]
 mod tests;
-mod traffic;
 mod verify;
 
-pub use traffic::SiteTraffic;
+pub use site_traffic::SiteTraffic;

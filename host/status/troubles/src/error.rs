@@ -3,7 +3,6 @@
 use portolan_alerts::{SendError, WebhookError};
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_steering::SteeringError;
-use portolan_types::Revision;
 
 /// Why a request about webhooks, or a round of messages to them, failed.
 #[derive(Debug, thiserror::Error)]

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use crate::demo::clients::Clients;
 use crate::demo::command::{Command, HELP, STORY};
-use crate::demo::demo::Demo;
+use crate::demo::actions::Demo;
 use crate::demo::directory::{self, Directory};
 use crate::demo::group::Group;
 use crate::demo::layout::{DOMAIN, EAST, Port, Ports, WEST, WITNESS};

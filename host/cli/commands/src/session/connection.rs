@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::session::contexts::Contexts;
 use crate::session::error::ClientError;
 use crate::session::group::Group;
-use crate::session::session::Session;
+use crate::session::calls::Session;
 use crate::session::terminal::{print, print_error};
 
 /// The variable that names the servers.

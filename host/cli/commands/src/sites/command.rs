@@ -8,7 +8,7 @@ use crate::sites::check::Check;
 use crate::sites::credential::CredentialCommand;
 use crate::sites::hook::HookCommand;
 use crate::sites::plan::{NewPlan, PlanCommand};
-use crate::sites::sites;
+use crate::sites::listing;
 use crate::sites::window::WindowCommand;
 
 /// What to do with whole sites.
@@ -59,8 +59,8 @@ impl SiteCommand {
 
     async fn run_in(self, session: &Session) -> Result<(), ClientError> {
         match self {
-            Self::List => sites::list(session).await,
-            Self::Show { site } => sites::show(session, &site).await,
+            Self::List => listing::list(session).await,
+            Self::Show { site } => listing::show(session, &site).await,
             Self::Check(check) => check.run(session).await,
             Self::Evacuate {
                 to,

@@ -27,7 +27,7 @@ const NAME_STEM: usize = 56;
 
 /// Proposes services. The sites of one proposal are used again in the next ones.
 #[derive(Default)]
-pub struct Proposer {
+pub(crate) struct Proposer {
     pool: SitePool,
     /// The names of the services, existing and proposed.
     services: BTreeSet<String>,
@@ -47,7 +47,7 @@ struct Duty {
 
 impl Proposer {
     /// A proposer that knows what exists.
-    pub fn new<'a>(
+    pub(crate) fn new<'a>(
         sites: Vec<Site>,
         addresses: SiteAddresses,
         services: impl Iterator<Item = &'a Service>,
@@ -69,7 +69,7 @@ impl Proposer {
 
     /// Counts the names that have different addresses per line and no service, and makes the proposals for those with
     /// the `wanted` numbers. The record sets of a name must follow one another.
-    pub fn of_zone<'a>(
+    pub(crate) fn of_zone<'a>(
         &mut self,
         zone: &ZoneName,
         sets: impl Iterator<Item = (&'a RecordKey, &'a RecordData)>,
@@ -97,7 +97,7 @@ impl Proposer {
     ///
     /// # Errors
     /// If no service can stand for any of them, or a choice is wrong.
-    pub fn of_name(
+    pub(crate) fn of_name(
         &mut self,
         zone: &ZoneName,
         sets: &[(&RecordKey, &RecordData)],

@@ -2,7 +2,6 @@
 
 use portolan_consensus::Error as StoreError;
 use portolan_consensus::documents::{DocumentError, LostRace};
-use portolan_types::Revision;
 
 /// Why a request about line data fails.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use crate::line_data::current::Current;
 use crate::line_data::download::Downloader;
 use crate::line_data::error::LineDataError;
-use crate::line_data::line_data::LineData;
+use crate::line_data::operations::LineData;
 use crate::line_data::source::{CHUNKS, SPACE, Source, Subscription, Version};
 use crate::line_data::store::{Upload, change};
 

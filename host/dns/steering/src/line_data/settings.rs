@@ -5,7 +5,7 @@ use portolan_consensus::documents::Documents;
 use serde_json::{Map, Value, json};
 
 use crate::line_data::error::LineDataError;
-use crate::line_data::line_data::LineData;
+use crate::line_data::operations::LineData;
 use crate::line_data::source::{SOURCES, SPACE, Source};
 use crate::line_data::spec::{DAY_MS, LineSourceSpec};
 

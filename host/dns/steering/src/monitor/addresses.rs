@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::claims::AddressClaims;
 pub use self::push::PushOutcome;
-use crate::monitor::monitor::joined;
+use crate::monitor::health_monitor::joined;
 
 /// How soon different addresses are detected again to confirm them.
 const CONFIRM: Duration = Duration::from_secs(5);

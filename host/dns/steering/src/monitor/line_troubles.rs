@@ -9,8 +9,8 @@ use portolan_lines::{HealthView as _, Site, checks_at};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_types::{Trouble, TroubleKind};
 
+use crate::monitor::health_monitor::joined;
 use crate::monitor::matrix::{SiteChecks, services_by_site};
-use crate::monitor::monitor::joined;
 
 /// How many checks or services a message names.
 const MAX_NAMED: usize = 3;

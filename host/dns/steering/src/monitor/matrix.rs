@@ -13,7 +13,7 @@ use portolan_types::{MemberId, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::monitor::{HealthMonitor, OWN_LINE};
+use crate::monitor::health_monitor::{HealthMonitor, OWN_LINE};
 use crate::monitor::peers;
 
 /// How many failing checks a cell names.

@@ -8,7 +8,7 @@ use portolan_types::MemberId;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::monitor::monitor::{HealthMonitor, OBSERVATIONS};
+use crate::monitor::health_monitor::{HealthMonitor, OBSERVATIONS};
 use crate::monitor::observations::{MemberView, Report};
 use crate::monitor::peers;
 use crate::monitor::reports::{MemberReport, MemberReports};

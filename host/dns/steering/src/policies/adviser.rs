@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::policies::advices::Advices;
 use crate::policies::input::Input;
-use crate::policies::policies::{Policies, settings};
+use crate::policies::lookup::{Policies, settings};
 use crate::policies::status::{self, Outcome};
 
 /// How often inputs are made anew although the store is the same: hold times end, figures expire, sites become stable,

@@ -11,7 +11,7 @@ use portolan_steering_store::{
 };
 use portolan_types::{Revision, now_ms};
 
-use crate::policies::policies::Policies;
+use crate::policies::lookup::Policies;
 
 /// The figures of a service that count at a time.
 pub fn figures(stored: &SteeringSnapshot, service: &Service, now_ms: u64) -> Figures {

@@ -24,7 +24,7 @@ pub const PEER_PROTOCOL: &str = "portolan-peer/1";
 const LONGEST_REFUSAL: usize = 4096;
 
 /// Opens a connection over TLS to the member of this name.
-pub async fn secure(
+pub(crate) async fn secure(
     addr: &str,
     name: ServerName<'static>,
     config: &Arc<ClientConfig>,
@@ -37,7 +37,7 @@ pub async fn secure(
 }
 
 /// Whether a connection failed because of the certificate that was presented there.
-pub fn is_untrusted(error: &io::Error) -> bool {
+pub(crate) fn is_untrusted(error: &io::Error) -> bool {
     let tls = error
         .get_ref()
         .and_then(|inner| inner.downcast_ref::<rustls::Error>());
@@ -51,7 +51,7 @@ pub fn is_untrusted(error: &io::Error) -> bool {
 /// with the address behind that name.
 ///
 /// The error is of the kind [`ErrorKind::Unsupported`] if the member only speaks TLS.
-pub async fn upgrade(addr: &str) -> io::Result<TokioIo<hyper::upgrade::Upgraded>> {
+pub(crate) async fn upgrade(addr: &str) -> io::Result<TokioIo<hyper::upgrade::Upgraded>> {
     let stream = TcpStream::connect(addr).await?;
     let behind = stream.peer_addr()?.to_string();
     let mut response = ask_to_upgrade(stream, addr).await?;

@@ -8,7 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// The protocol of the frames with which two members agree on one.
-pub const NOT_AGREED: u8 = 0;
+pub(crate) const NOT_AGREED: u8 = 0;
 const HEADER: usize = 20;
 /// Where the part of a frame begins that its checksum covers.
 const CHECKED: usize = 8;
@@ -17,7 +17,7 @@ pub(super) const MAX_BODY: usize = 256 << 20;
 
 /// Whether a frame is a request or a reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Direction {
+pub(crate) enum Direction {
     /// From the member that has opened the connection.
     Request,
     /// To that member.
@@ -26,7 +26,7 @@ pub enum Direction {
 
 /// Which part of a message a frame has ([`super::wire`]). Protocol 1 only has whole ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
+pub(crate) enum Part {
     /// All of it.
     Whole = 0,
     /// A fragment, and more follow under the same id.
@@ -41,7 +41,7 @@ pub enum Part {
 
 /// One frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Frame {
+pub(crate) struct Frame {
     /// Chosen by the requester; the reply carries the same.
     pub id: u64,
     /// Which message it is.
@@ -58,7 +58,7 @@ pub struct Frame {
 
 impl Frame {
     /// The bytes on the wire.
-    pub fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(HEADER + self.body.len());
         // A body is at most `MAX_BODY` long, which fits.
         bytes.put_u32(self.body.len() as u32);
@@ -78,7 +78,7 @@ impl Frame {
     }
 
     /// Reads one frame; none if the connection has ended cleanly.
-    pub async fn read(io: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
+    pub(crate) async fn read(io: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
         let mut header = [0; HEADER];
         match io.read_exact(&mut header).await {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),

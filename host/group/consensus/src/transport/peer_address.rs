@@ -2,7 +2,7 @@
 
 /// Where one member is dialled.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PeerAddress {
+pub(crate) struct PeerAddress {
     /// The address that the group knows.
     known: String,
     /// Where the member was before, until it has answered at the known address: an operator can tell the group
@@ -12,7 +12,7 @@ pub struct PeerAddress {
 
 impl PeerAddress {
     /// A member at this address.
-    pub fn new(known: String) -> Self {
+    pub(crate) fn new(known: String) -> Self {
         Self {
             known,
             earlier: None,
@@ -20,12 +20,12 @@ impl PeerAddress {
     }
 
     /// The address that the group knows.
-    pub fn known(&self) -> &str {
+    pub(crate) fn known(&self) -> &str {
         &self.known
     }
 
     /// All addresses to dial.
-    pub fn addresses(&self) -> Vec<String> {
+    pub(crate) fn addresses(&self) -> Vec<String> {
         let earlier = self.earlier.iter();
         std::iter::once(&self.known)
             .chain(earlier)
@@ -34,7 +34,7 @@ impl PeerAddress {
     }
 
     /// The group knows the member at this address now.
-    pub fn move_to(&mut self, addr: &str) {
+    pub(crate) fn move_to(&mut self, addr: &str) {
         if self.known == addr {
             return;
         }
@@ -45,7 +45,7 @@ impl PeerAddress {
     }
 
     /// The member has answered at this address.
-    pub fn record_answer(&mut self, addr: &str) {
+    pub(crate) fn record_answer(&mut self, addr: &str) {
         if self.known == addr {
             self.earlier = None;
         }

@@ -30,7 +30,7 @@ const RATE_BYTES: u64 = 4 << 20;
 
 /// So many bytes have crossed a connection in so much time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Rate {
+pub(crate) struct Rate {
     /// How many bytes were measured.
     pub bytes: u64,
     time: Duration,
@@ -38,7 +38,7 @@ pub struct Rate {
 
 impl Rate {
     /// How many bytes cross in this time.
-    pub fn within(self, time: Duration) -> u64 {
+    pub(crate) fn within(self, time: Duration) -> u64 {
         (self.bytes as f64 * time.as_secs_f64() / self.time.as_secs_f64().max(1e-6)) as u64
     }
 

@@ -20,7 +20,7 @@ use super::frame::{Direction, Frame, MAX_BODY, Part, invalid};
 use super::window::{MIN_FRAGMENT, Rate, Window};
 
 /// The first protocol that has fragments.
-pub const FRAGMENTS_SINCE: u8 = 2;
+pub(crate) const FRAGMENTS_SINCE: u8 = 2;
 /// Data that stands still for this long has stopped. TCP has sent a lost packet several times by then.
 const STALL: Duration = Duration::from_secs(10);
 /// How many long frames take turns; further ones wait.
@@ -31,7 +31,7 @@ const QUEUE: usize = 256;
 const BUFFER: usize = 64 << 10;
 
 /// Splits a connection. The task ends when all senders are gone and their frames are written.
-pub fn open<Io: AsyncRead + AsyncWrite + Send + 'static>(
+pub(crate) fn open<Io: AsyncRead + AsyncWrite + Send + 'static>(
     io: Io,
 ) -> (Sender, Receiver<ReadHalf<Io>>, JoinHandle<io::Result<()>>) {
     let (read, write) = tokio::io::split(io);
@@ -56,24 +56,24 @@ struct Shared {
 
 /// The connection has ended.
 #[derive(Debug)]
-pub struct Closed;
+pub(crate) struct Closed;
 
 /// The sending half of a connection.
 #[derive(Clone)]
-pub struct Sender {
+pub(crate) struct Sender {
     queue: mpsc::Sender<Bytes>,
     shared: Arc<Shared>,
 }
 
 impl Sender {
     /// Whether a frame is too long to be sent in one piece.
-    pub fn is_long(&self, frame: &Frame) -> bool {
+    pub(crate) fn is_long(&self, frame: &Frame) -> bool {
         let fitting = || self.transfers().window.fragment_bytes(Instant::now());
         frame.body.len() > MIN_FRAGMENT && frame.body.len() > fitting()
     }
 
     /// Queues a frame. With `is_paced` it waits for the window, if its protocol has fragments.
-    pub async fn send(&self, frame: Frame, is_paced: bool) -> Result<(), Closed> {
+    pub(crate) async fn send(&self, frame: Frame, is_paced: bool) -> Result<(), Closed> {
         if !is_paced || frame.protocol < FRAGMENTS_SINCE || self.is_closed() {
             return self.queue.send(frame.encode()).await.map_err(|_| Closed);
         }
@@ -83,7 +83,7 @@ impl Sender {
     }
 
     /// Stops sending a frame. The receiver drops what it has of it.
-    pub fn abandon(&self, id: u64) {
+    pub(crate) fn abandon(&self, id: u64) {
         let mut transfers = self.transfers();
         if let Some(frame) = transfers.outgoing.iter_mut().find(|frame| frame.id == id) {
             (frame.part, frame.body) = (Part::Abandoned, Bytes::new());
@@ -92,7 +92,7 @@ impl Sender {
     }
 
     /// Whether fragments of a frame with this id are on their way, in either direction.
-    pub fn carries(&self, id: u64) -> bool {
+    pub(crate) fn carries(&self, id: u64) -> bool {
         let transfers = self.transfers();
         transfers.outgoing.iter().any(|frame| frame.id == id)
             || transfers.window.has(id)
@@ -100,7 +100,7 @@ impl Sender {
     }
 
     /// Whether fragments are on their way, and have not stalled.
-    pub fn is_transferring(&self) -> bool {
+    pub(crate) fn is_transferring(&self) -> bool {
         let transfers = self.transfers();
         let receiving = (!transfers.incoming.is_empty()).then_some(transfers.heard);
         let moved = transfers.window.waits_since().max(receiving);
@@ -108,17 +108,17 @@ impl Sender {
     }
 
     /// How long ago anything arrived.
-    pub fn silence(&self) -> Duration {
+    pub(crate) fn silence(&self) -> Duration {
         self.transfers().heard.elapsed()
     }
 
     /// How fast fragments have been sent lately.
-    pub fn rate(&self) -> Option<Rate> {
+    pub(crate) fn rate(&self) -> Option<Rate> {
         self.transfers().window.rate(Instant::now())
     }
 
     /// Whether nothing can be sent any more.
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.queue.is_closed()
     }
 
@@ -128,14 +128,14 @@ impl Sender {
 }
 
 /// The receiving half of a connection. Long frames are only sent while it is read.
-pub struct Receiver<R> {
+pub(crate) struct Receiver<R> {
     io: BufReader<R>,
     shared: Arc<Shared>,
 }
 
 impl<R: AsyncRead + Unpin> Receiver<R> {
     /// The next whole frame; none if the connection has ended cleanly.
-    pub async fn next(&mut self) -> io::Result<Option<Frame>> {
+    pub(crate) async fn next(&mut self) -> io::Result<Option<Frame>> {
         while let Some(frame) = Frame::read(&mut self.io).await? {
             let is_part = frame.part != Part::Whole;
             let whole = self.shared.transfers.lock().take(frame, Instant::now())?;

@@ -205,7 +205,7 @@ mod tests {
         let txn = Txn::new().delete(Space::User, "a").delete(Space::User, "b");
         let entry = |index| {
             let payload = Payload::Normal(Command(txn.clone().into()));
-            Some(crate::raft::CatalogueEntry {
+            Some(crate::raft::Entry {
                 log_id: id(index),
                 payload,
             })

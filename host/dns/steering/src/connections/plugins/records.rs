@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_dns::single_records::{
-    Description, Page, Record, RecordService, RecordSets, Step, Weights,
+    Description, Page, Record, RecordRequest, RecordService, RecordSets, Weights,
 };
 use portolan_dns::{
     DnsProvider, DomainName, InvalidValue, LineCode, ProviderError, RecordKey, RecordType,
@@ -84,12 +84,12 @@ impl RecordService for PluginRecords {
         self.plugin.check_records(records).await.map_err(reading)
     }
 
-    async fn write(&self, zone: &ZoneName, step: &Step) -> Result<(), ProviderError> {
+    async fn write(&self, zone: &ZoneName, step: &RecordRequest) -> Result<(), ProviderError> {
         let (plugin, zone) = (&self.plugin, zone.as_str());
         let written = match step {
-            Step::Add(record) => plugin.add_record(zone, to_plugin(record)).await,
-            Step::Update(record) => plugin.update_record(zone, to_plugin(record)).await,
-            Step::Delete(record) => plugin.delete_record(zone, to_plugin(record)).await,
+            RecordRequest::Add(record) => plugin.add_record(zone, to_plugin(record)).await,
+            RecordRequest::Update(record) => plugin.update_record(zone, to_plugin(record)).await,
+            RecordRequest::Delete(record) => plugin.delete_record(zone, to_plugin(record)).await,
         };
         written.map_err(writing)
     }
