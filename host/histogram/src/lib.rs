@@ -65,7 +65,6 @@ impl Histogram {
 
 /// The number of values, and their percentiles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the names are the percentiles")]
 pub struct PercentileStats {
     pub samples: u64,
     pub p50: u64,

@@ -117,10 +117,8 @@ pub enum Command {
     #[command(subcommand)]
     Site(portolan_commands::sites::SiteCommand),
     #[command(flatten)]
-    #[allow(missing_docs)]
     Client(ClientCommand),
     #[command(flatten)]
-    #[allow(missing_docs)]
     State(portolan_commands::apply::StateCommand),
     /// Print a completion script for a shell, such as `portolan completion bash`
     #[command(alias = "completions")]
@@ -146,7 +144,6 @@ pub enum ConfigCommand {
         #[arg(long)]
         default: bool,
         #[command(flatten)]
-        #[allow(missing_docs)]
         options: Options,
     },
 }

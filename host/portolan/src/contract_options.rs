@@ -36,15 +36,11 @@ pub enum SecretError {
     Read {
         /// The file.
         path: PathBuf,
-        /// The system's error.
         source: std::io::Error,
     },
     /// The secret is empty.
     #[error("{option} is empty; remove the option to have POST /v1/... refuse everybody")]
-    Empty {
-        /// The option.
-        option: &'static str,
-    },
+    Empty { option: &'static str },
 }
 
 impl ContractOptions {

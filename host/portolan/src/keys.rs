@@ -25,7 +25,6 @@ pub enum KeyCommand {
     /// Put an exported key into the data directory of a stopped member that has lost its key
     Import(Import),
     #[command(flatten)]
-    #[allow(missing_docs)]
     Client(portolan_commands::KeyCommand),
 }
 

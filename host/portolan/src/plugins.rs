@@ -44,10 +44,8 @@ pub enum PluginCommand {
     #[command(hide = true)]
     Compiler,
     #[command(flatten)]
-    #[allow(missing_docs)]
     Client(portolan_commands::PluginCommand),
     #[command(flatten)]
-    #[allow(missing_docs)]
     Author(AuthorCommand),
 }
 

@@ -59,20 +59,15 @@ pub struct ViewSettings {
 /// A key's algorithm.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 pub enum Algorithm {
-    #[allow(missing_docs)]
     #[serde(rename = "hmac-sha1")]
     Sha1,
-    #[allow(missing_docs)]
     #[serde(rename = "hmac-sha224")]
     Sha224,
-    #[allow(missing_docs)]
     #[serde(rename = "hmac-sha256")]
     #[default]
     Sha256,
-    #[allow(missing_docs)]
     #[serde(rename = "hmac-sha384")]
     Sha384,
-    #[allow(missing_docs)]
     #[serde(rename = "hmac-sha512")]
     Sha512,
 }

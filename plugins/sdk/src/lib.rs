@@ -34,6 +34,8 @@
 //! | [`notify`] | notifiers, which deliver alarms |
 //! | [`steering`] | the types and the trait of steering policies, which [`export_steering!`] exports |
 
+#![warn(missing_docs)]
+
 #[doc(hidden)]
 pub mod bindings;
 pub mod content;

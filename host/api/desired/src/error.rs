@@ -14,7 +14,6 @@ use portolan_troubles::WebhooksError;
 
 /// Why a desired state is not exported, compared or applied. Only [`Self::Interrupted`] has changed anything.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "the others are the errors of the domains")]
 pub enum DesiredError {
     /// The state is wrong.
     #[error(transparent)]

@@ -28,7 +28,6 @@ pub(crate) const MOST_PROBLEMS: usize = 1_000;
 
 /// The whole desired state, in the domains that keep its parts.
 #[derive(Clone, Copy)]
-#[allow(missing_docs, reason = "their types say what they are")]
 pub struct DesiredState<'a> {
     pub access: &'a Access,
     pub monitor: &'a StatusMonitor,

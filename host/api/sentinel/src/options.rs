@@ -53,7 +53,6 @@ pub enum SentinelOptionError {
     OutOfRange {
         /// Its name.
         option: &'static str,
-        /// Its range.
         range: RangeInclusive<u64>,
     },
     /// Only one of the two options for clear text is set.

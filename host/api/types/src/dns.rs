@@ -169,7 +169,6 @@ pub struct ForceOptions {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "Way")]
-#[allow(missing_docs, reason = "`ForceOptions` describes it")]
 pub enum ForcedTo {
     Up,
     Down,

@@ -74,7 +74,6 @@ macro_rules! list {
         #[derive(Debug, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
         #[schemars(rename = $schema)]
         pub struct $list {
-            #[allow(missing_docs, reason = "the type says what it lists")]
             pub $field: Vec<$item>,
         }
 

@@ -49,12 +49,7 @@ pub enum OutOfReach {
     NotAllowed(IpAddr),
     /// It has no address of the family that is wanted.
     #[error("{host} has no {family} address")]
-    Family {
-        /// The host.
-        host: String,
-        /// The family.
-        family: Family,
-    },
+    Family { host: String, family: Family },
 }
 
 /// Why a client cannot be set up.
@@ -65,7 +60,6 @@ pub enum SetupError {
     Option {
         /// Which: `extra_ca_file`, `commands.router`.
         option: String,
-        /// What is wrong with it.
         reason: String,
     },
     /// The system provides no client.

@@ -10,7 +10,6 @@ pub enum TlsError {
     Unreadable {
         /// `certificate` or `private key`.
         what: &'static str,
-        /// What is wrong with it.
         reason: String,
     },
     /// A certificate could not be issued.
@@ -29,7 +28,6 @@ pub enum TlsError {
         member: String,
         /// The name of its group.
         group: String,
-        /// What is wrong with it.
         reason: String,
     },
     /// One of the operator's files cannot be used.
@@ -39,7 +37,6 @@ pub enum TlsError {
         option: &'static str,
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
         reason: String,
     },
 }

@@ -18,7 +18,6 @@ pub enum RootsError {
     ExtraFile {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
         reason: String,
     },
     /// The operating system has no authorities, or rustls refuses them.

@@ -21,7 +21,6 @@ pub enum AuthorError {
         action: &'static str,
         /// With what.
         path: PathBuf,
-        /// The system's error.
         error: io::Error,
     },
     /// The daemon would refuse the component.
@@ -29,7 +28,6 @@ pub enum AuthorError {
     Component {
         /// Its file.
         path: PathBuf,
-        /// Why.
         error: LoadError,
     },
     /// An argument is wrong.

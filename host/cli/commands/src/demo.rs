@@ -10,9 +10,9 @@
 //!
 //! The members are ordinary daemons, and know nothing of the demo. It uses their API and command line (`group`).
 
+mod actions;
 mod clients;
 mod command;
-mod actions;
 mod directory;
 mod group;
 mod input;

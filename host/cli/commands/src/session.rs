@@ -10,19 +10,19 @@
 //! * [`input`], [`terminal`]: files and secrets that it reads; the one place where it prints.
 //! * [`table`], [`outline`]: layouts for people.
 
+mod calls;
 mod connection;
 mod contexts;
 mod error;
 mod group;
 pub mod input;
 pub mod outline;
-mod calls;
 pub mod table;
 pub mod terminal;
 
+pub use calls::{Session, for_people};
 pub use connection::{
     CONTEXT_VARIABLE, Connection, DEFAULT_SERVER, SERVER_HEADING, SERVER_VARIABLE, block_on,
 };
 pub use contexts::ContextCommand;
 pub use error::{ClientError, EXIT_CODES};
-pub use calls::{Session, for_people};

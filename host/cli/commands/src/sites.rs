@@ -14,9 +14,9 @@ mod follow;
 mod forecast_text;
 mod hook;
 mod layout;
+mod listing;
 mod plan;
 mod plan_text;
-mod listing;
 mod window;
 
 pub use command::SiteCommand;

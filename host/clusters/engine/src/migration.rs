@@ -10,7 +10,6 @@ pub const CONFLICT_PREFIX: &str = "portolan-conflict:";
 /// The slots to move, and the masters between which they move.
 #[derive(Clone)]
 pub struct Transfer {
-    /// The slots.
     pub slots: SlotRange,
     /// Access to the master that has them.
     pub source: NodeAccess,
@@ -49,11 +48,9 @@ pub enum MigrationState {
 /// A migration as its source reports it. Some servers report it until the next migration or a restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Migration {
-    /// The slots.
     pub slots: SlotRange,
     /// The master that gets them.
     pub destination: NodeId,
-    /// Its state.
     pub state: MigrationState,
     /// The slots that already have the new owner, if they move one by one.
     pub moved: SlotSet,

@@ -291,7 +291,6 @@ pub struct Statistics {
 /// The load of one slot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SlotStatistics {
-    /// The slot.
     pub slot: u16,
     /// The number of keys.
     pub keys: u64,

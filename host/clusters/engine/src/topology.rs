@@ -65,7 +65,6 @@ pub struct TopologyNode {
     pub id: NodeId,
     /// The address for clients and the other nodes.
     pub addr: NodeAddr,
-    /// Its role.
     pub role: Role,
     /// The master that a replica follows.
     pub master: Option<NodeId>,
@@ -76,7 +75,6 @@ pub struct TopologyNode {
 /// All nodes of a cluster at one version.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Topology {
-    /// The version.
     pub version: u64,
     /// The nodes.
     pub members: Vec<TopologyNode>,

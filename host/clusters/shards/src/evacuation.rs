@@ -29,7 +29,6 @@ pub struct EvacuationMark {
 pub enum Relocation<'a> {
     /// They leave a site, and its nodes are drained.
     Evacuate {
-        /// The site.
         site: &'a str,
         /// The site that should get them.
         to: Option<&'a str>,

@@ -113,7 +113,6 @@ pub struct Job {
 pub struct ImportProcess {
     /// The node's id.
     pub id: NodeId,
-    /// Its process.
     pub process: Option<String>,
     /// Its sequence number before the first key.
     pub sequence: u64,

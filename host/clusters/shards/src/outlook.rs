@@ -27,7 +27,6 @@ pub struct Successor {
 /// Why a shard does not recover, or does not move.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Obstacle {
-    /// Its kind.
     pub kind: ObstacleKind,
     /// What happens, and what to do about it.
     pub reason: String,

@@ -14,7 +14,6 @@ use crate::probed::{ProbeResult, ProbedShard};
 /// A cluster, and what its nodes have said. Both lists are in the order of [`Cluster::nodes`].
 #[derive(Clone, Copy)]
 pub(crate) struct Survey<'a> {
-    /// The cluster.
     pub cluster: &'a Cluster,
     /// The probes.
     pub seen: &'a [ProbeResult],

@@ -27,7 +27,6 @@ pub struct PublicOverview {
 pub struct SiteOverview {
     /// Its name; its place in the list if it has none.
     pub name: String,
-    /// Its state.
     pub state: SiteState,
     /// Whether it may serve its lines.
     pub is_live: bool,
@@ -38,7 +37,6 @@ pub struct SiteOverview {
 /// A service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceOverview {
-    /// Its name.
     pub name: String,
     /// The absolute name of its records.
     pub domain: String,

@@ -20,7 +20,6 @@ pub enum DnssecError {
     Invalid {
         /// The path of the field.
         at: String,
-        /// What is wrong with it.
         message: String,
     },
     /// The state of the zone or the group does not allow it.

@@ -17,7 +17,6 @@ use crate::fit::ZoneContext;
 /// The host name to which the lines of a site may point.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CnameTarget {
-    /// The name.
     pub name: DomainName,
     /// Whether it resolves. If not, a CNAME would lead clients nowhere, while its last addresses may still serve.
     pub resolves: bool,

@@ -18,7 +18,6 @@ use crate::site::SiteAddresses;
 
 /// A service and the facts that its records follow from.
 pub struct Served {
-    /// The service.
     pub service: Service,
     /// The owners of its lines.
     pub owners: Owners,

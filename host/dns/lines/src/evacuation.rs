@@ -12,7 +12,6 @@ use crate::site::{Intent, Site};
 /// The site that was evacuated last. This is no part of the site's document, which belongs to operators.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvacuatedSite {
-    /// The site.
     pub site: SiteCode,
     /// The site that gets its lines, where it can serve them.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -133,9 +133,7 @@ impl Owners {
 /// A line that moves to other sites.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Move {
-    /// The line.
     pub line: LineCode,
-    /// The family.
     pub family: Family,
     /// The previous owners. Empty if no site served the line.
     pub from: Vec<SiteCode>,

@@ -30,7 +30,6 @@ pub enum Target {
     Server {
         /// The address that is checked.
         address: IpAddr,
-        /// The check.
         check: Box<Check>,
     },
     /// A member of the group.

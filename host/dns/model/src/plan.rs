@@ -111,7 +111,6 @@ pub type Normalized = BTreeMap<RecordKey, Result<RecordSet, ProviderError>>;
 /// What a decision is based on.
 #[derive(Debug, Clone, Copy)]
 pub struct PlanInput<'a> {
-    /// The zone.
     pub zone: &'a ZoneName,
     /// The binding that serves it.
     pub binding: &'a BindingName,
@@ -207,7 +206,6 @@ pub struct Refusal {
 /// What to do with a zone: the result of `decide`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
-    /// The zone.
     pub zone: ZoneName,
     /// The binding that serves it.
     pub binding: BindingName,

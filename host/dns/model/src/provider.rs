@@ -83,7 +83,6 @@ impl Caps {
 /// A zone that the account can change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Zone {
-    /// Its name.
     pub name: ZoneName,
     /// The smallest TTL that it accepts, in seconds.
     pub min_ttl: Option<u32>,
@@ -92,7 +91,6 @@ pub struct Zone {
 /// One page of zones.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ZonePage {
-    /// The zones.
     pub zones: Vec<Zone>,
     /// The cursor of the next page; none after the last.
     pub next: Option<String>,

@@ -32,12 +32,7 @@ pub(crate) enum Unusable {
     Document(#[from] DocumentError),
     /// The document can be read, but its content cannot be served.
     #[error("the document {key} in the store cannot be served: {reason}")]
-    Content {
-        /// Its key.
-        key: String,
-        /// What is wrong with it.
-        reason: String,
-    },
+    Content { key: String, reason: String },
 }
 
 impl Catalog {

@@ -10,7 +10,6 @@ pub enum StartError {
     Listen {
         /// `UDP` or `TCP`.
         transport: &'static str,
-        /// The address.
         address: SocketAddr,
         /// The operating system's error.
         source: std::io::Error,

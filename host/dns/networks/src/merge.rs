@@ -17,7 +17,6 @@ use crate::table::{LineTable, NO_LINE, Partition};
 pub struct RankedNetworks<'a> {
     /// The lowest wins.
     pub priority: u32,
-    /// The networks.
     pub networks: &'a PackedNetworks,
 }
 

@@ -19,7 +19,6 @@ pub const MAX_COPIES: u8 = 3;
 /// A zone at one of its providers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ZoneCopy {
-    /// The zone.
     pub zone: ZoneName,
     /// Below [`MAX_COPIES`]. A binding keeps its slot as long as it serves the zone, so no document moves when
     /// another binding leaves.
@@ -62,7 +61,6 @@ impl fmt::Display for ZoneCopy {
 /// A binding that serves a zone, and the slot of its [`ZoneCopy`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyHolder {
-    /// The binding.
     pub binding: BindingName,
     /// The slot. Others than 0 from feature level 2.
     #[serde(default, skip_serializing_if = "is_first")]
@@ -118,7 +116,6 @@ impl Serves {
 /// A copy that the leader keeps in sync.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ActiveCopy {
-    /// The copy.
     pub copy: ZoneCopy,
     /// Its binding. None if no binding serves the zone; the rounds of its first copy then report that.
     pub binding: Option<BindingName>,

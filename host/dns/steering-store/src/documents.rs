@@ -116,12 +116,10 @@ pub struct ApplyRequest {
 /// their ownership is in doubt.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BindingIdentity {
-    /// The binding.
     pub binding: BindingName,
     /// The revision at which the binding was created. A binding that was deleted and created again is another
     /// one.
     pub since: u64,
-    /// Its plugin.
     pub plugin: String,
 }
 
@@ -131,7 +129,6 @@ pub struct OwnedSets {
     /// The binding through which they were written.
     #[serde(rename = "place")]
     pub origin: BindingIdentity,
-    /// The sets.
     sets: Vec<OwnedSet>,
 }
 

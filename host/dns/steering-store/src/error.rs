@@ -43,7 +43,6 @@ pub enum SteeringError {
     /// A call of a provider failed.
     #[error("provider {binding}, {call}: {error}")]
     Provider {
-        /// The binding.
         binding: BindingName,
         /// The name of the call.
         call: &'static str,
@@ -52,12 +51,7 @@ pub enum SteeringError {
     },
     /// A document in the store cannot be read.
     #[error("the document {key} in the store {message}")]
-    Document {
-        /// Its key.
-        key: String,
-        /// What is wrong with it.
-        message: String,
-    },
+    Document { key: String, message: String },
     /// The store refused or did not answer.
     #[error(transparent)]
     Store(#[from] portolan_consensus::Error),

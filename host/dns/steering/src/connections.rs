@@ -36,7 +36,6 @@ use crate::connections::meter::CallMeter;
 
 /// The binding that has a copy of a zone.
 pub struct CopyBinding {
-    /// Its name.
     pub name: BindingName,
     /// Its document.
     pub stored: Arc<Stored<Binding>>,

@@ -176,7 +176,6 @@ pub struct SurvivorAction {
     pub seq: u64,
     /// The site that did it.
     pub site: SiteName,
-    /// The line.
     pub line: LineKey,
     /// What it did.
     pub what: SurvivorActionKind,

@@ -63,7 +63,6 @@ impl fmt::Display for SiteName {
 pub struct LineKey {
     /// The service's name.
     pub service: Arc<str>,
-    /// The line.
     pub line: LineCode,
     /// The family of its addresses.
     pub family: Family,
@@ -125,13 +124,11 @@ pub enum PlanError {
          set the interval to {needed:?} or more"
     )]
     Timing {
-        /// The zone.
         zone: ZoneName,
         /// `settle time` or `flight time`.
         what: &'static str,
         /// Its length.
         found: Duration,
-        /// The interval.
         interval: Duration,
         /// The shortest interval that works.
         needed: Duration,
@@ -139,11 +136,8 @@ pub enum PlanError {
     /// There are two rules for one line, or a rule has a site twice.
     #[error("survivor mode in {zone}: {line} is listed with {site} twice")]
     Twice {
-        /// The zone.
         zone: ZoneName,
-        /// The line.
         line: LineKey,
-        /// The site.
         site: SiteName,
     },
     /// A signed value would not fit into one TXT string.
@@ -152,7 +146,6 @@ pub enum PlanError {
          most 255 bytes; enable it for fewer services of this zone"
     )]
     TooManyLines {
-        /// The zone.
         zone: ZoneName,
         /// The site whose value it is.
         site: SiteName,
@@ -162,11 +155,8 @@ pub enum PlanError {
     /// `_portolan.<site>.<zone>` is not a valid name.
     #[error("survivor mode in {zone}: site {site}: {message}")]
     Name {
-        /// The zone.
         zone: ZoneName,
-        /// The site.
         site: SiteName,
-        /// What is wrong with it.
         message: String,
     },
 }
@@ -174,7 +164,6 @@ pub enum PlanError {
 /// The sites and lines of one zone with survivor mode, as the group last agreed on them.
 #[derive(Debug, Clone)]
 pub struct ProtocolPlan {
-    /// The zone.
     pub zone: ZoneName,
     /// The revision of the configuration that this was made from.
     pub revision: u64,

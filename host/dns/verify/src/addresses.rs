@@ -124,7 +124,6 @@ impl AddressSets {
 /// What a name should answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expected {
-    /// The name.
     pub name: DomainName,
     /// The services that have it. None for the apex of a zone without services.
     pub services: Vec<ServiceName>,

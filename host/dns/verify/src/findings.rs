@@ -22,7 +22,6 @@ impl Document for Findings {}
 /// A name that is not right.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// The name.
     pub name: DomainName,
     /// The services that have it.
     pub services: Vec<ServiceName>,

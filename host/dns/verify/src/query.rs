@@ -17,7 +17,6 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 /// Which addresses does this client get for this name?
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddressQuery {
-    /// The name.
     pub name: DomainName,
     /// A or AAAA.
     pub family: Family,

@@ -59,7 +59,6 @@ struct Difference {
 /// Names to verify now.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// The names.
     pub names: BTreeSet<DomainName>,
     /// Whether they have changed, or were not right.
     pub is_urgent: bool,

@@ -38,7 +38,6 @@ pub struct NoReply(pub String);
 /// A zone, and what its binding says about its servers.
 #[derive(Debug, Clone)]
 pub struct ZoneSetup<'a> {
-    /// The zone.
     pub zone: &'a ZoneName,
     /// The binding's own settings for verification.
     pub verify: &'a VerifySettings,

@@ -34,7 +34,6 @@ pub enum LoginError {
          and `portolan token create {name} --role {role}`"
     )]
     Expired {
-        /// Its name.
         name: String,
         /// The name of its role.
         role: String,
@@ -76,7 +75,6 @@ pub enum AccessError {
     Invalid {
         /// The field.
         at: String,
-        /// What is wrong with it.
         message: String,
     },
     /// Nothing has that name.

@@ -72,7 +72,6 @@ pub enum OptionError {
     Read {
         /// The file.
         path: PathBuf,
-        /// The system's error.
         source: std::io::Error,
     },
     /// What it holds can be guessed.
@@ -87,10 +86,7 @@ pub enum OptionError {
     },
     /// A limit that would let nobody in.
     #[error("access.limits.{option} is 0, so no request could be answered; it must be 1 or more")]
-    Zero {
-        /// The option.
-        option: &'static str,
-    },
+    Zero { option: &'static str },
 }
 
 impl AccessOptions {

@@ -38,7 +38,6 @@ pub enum BackupError {
         offset: u64,
         /// The last row before it, with its space.
         after: Option<String>,
-        /// What is wrong with it.
         reason: String,
     },
     /// A file that ends too early.

@@ -89,7 +89,6 @@ pub enum Error {
     StoreFull {
         /// Keys and values held.
         live_bytes: u64,
-        /// The limit.
         limit: u64,
     },
     /// A membership that names ids that are not in the group.
@@ -110,7 +109,6 @@ pub enum Error {
          first with `portolan member delete {id}`"
     )]
     IdTaken {
-        /// The id.
         id: MemberId,
         /// The address of the member that has it.
         addr: String,
@@ -121,7 +119,6 @@ pub enum Error {
          get one, or take {next}"
     )]
     IdUsed {
-        /// The id.
         id: MemberId,
         /// The next id that was never used.
         next: MemberId,
@@ -196,7 +193,6 @@ pub enum Error {
     /// The member to be added did not accept or did not answer.
     #[error("member {id} at {addr} cannot be added: {reason}")]
     CannotAdd {
-        /// The id.
         id: MemberId,
         /// The address.
         addr: String,
@@ -219,7 +215,6 @@ pub enum Error {
     OtherGroup {
         /// The member that answers.
         id: MemberId,
-        /// Its group.
         group: String,
         /// The group of the member that asked.
         asked: String,
@@ -229,24 +224,15 @@ pub enum Error {
         "the member that was asked does not know this request (message {kind}): upgrade all members to the same \
          release"
     )]
-    UnknownMessage {
-        /// Its kind.
-        kind: u8,
-    },
+    UnknownMessage { kind: u8 },
     /// This daemon does not answer questions on this topic: it runs another version.
     #[error(
         "questions on {topic:?} are not answered here: upgrade all members to the same release"
     )]
-    UnknownTopic {
-        /// The topic.
-        topic: String,
-    },
+    UnknownTopic { topic: String },
     /// A snapshot that did not arrive completely.
     #[error("the snapshot is refused: {reason}")]
-    BadSnapshot {
-        /// What is wrong with it.
-        reason: String,
-    },
+    BadSnapshot { reason: String },
     /// One of the group's own records in the store cannot be read.
     #[error("{reason}")]
     Unreadable {
@@ -307,7 +293,6 @@ pub enum Error {
     TooOld {
         /// The member.
         id: MemberId,
-        /// Its release.
         release: String,
         /// The oldest release that the group takes in.
         needed: String,
@@ -471,7 +456,6 @@ pub enum StartError {
     BadMemberFile {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
         reason: String,
     },
     /// The key file is missing or damaged.
@@ -483,7 +467,6 @@ pub enum StartError {
     BadKeyFile {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
         reason: String,
     },
     /// The log is damaged.

@@ -24,7 +24,6 @@ const OVERHEAD: usize = 128;
 pub struct Change {
     /// The place right after it.
     pub position: Position,
-    /// The key.
     pub key: Key,
     /// The new value; none if the key was deleted.
     pub value: Option<Bytes>,

@@ -13,7 +13,6 @@ pub enum KvError {
     Invalid {
         /// The field.
         at: &'static str,
-        /// What is wrong with it.
         message: String,
     },
     /// The lease does not exist.

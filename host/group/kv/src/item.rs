@@ -8,7 +8,6 @@ use crate::lease::LeaseId;
 /// A key with its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Item {
-    /// The key.
     pub key: Key,
     /// The bytes as they were put.
     pub value: Bytes,

@@ -8,7 +8,6 @@ use portolan_consensus::Revision;
 /// As text, `12` is after all changes of revision 12, and `12.3` after its first three.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
-    /// The revision.
     pub revision: Revision,
     /// How many of its changes lie before, counting those of all keys.
     pub(crate) changes: u32,

@@ -14,7 +14,6 @@ pub const MIN_FREE_BYTES: usize = 1 << 20;
 pub struct IoError {
     action: &'static str,
     path: PathBuf,
-    /// The system's error.
     pub source: io::Error,
 }
 

@@ -64,7 +64,6 @@ pub struct Record {
 /// A key without its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyInfo {
-    /// The key.
     pub key: Key,
     /// When the value was last put.
     pub modified: Revision,
@@ -77,7 +76,6 @@ pub struct KeyInfo {
 pub struct Guard {
     /// The key's space.
     pub space: Space,
-    /// The key.
     pub key: Key,
     /// The revision that the decision was based on; [`Revision::ZERO`] for "does not exist".
     pub expected: Revision,
@@ -90,7 +88,6 @@ pub enum Op {
     Put {
         /// The key's space.
         space: Space,
-        /// The key.
         key: Key,
         /// The new value.
         value: Bytes,
@@ -99,7 +96,6 @@ pub enum Op {
     Delete {
         /// The key's space.
         space: Space,
-        /// The key.
         key: Key,
     },
 }
@@ -225,7 +221,6 @@ pub struct Event {
     pub revision: Revision,
     /// The key's space.
     pub space: Space,
-    /// The key.
     pub key: Key,
     /// The new record; none when the key was deleted.
     pub record: Option<Record>,

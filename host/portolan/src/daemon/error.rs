@@ -18,9 +18,7 @@ pub enum DaemonError {
     /// The address cannot be used.
     #[error("cannot listen on {address}")]
     Listen {
-        /// The address.
         address: SocketAddr,
-        /// The system's error.
         source: std::io::Error,
     },
     /// The member did not start.

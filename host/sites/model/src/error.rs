@@ -10,7 +10,6 @@ pub enum SitesError {
     Invalid {
         /// The field's path in the request.
         at: String,
-        /// What is wrong with it.
         message: String,
     },
     /// There is nothing with this name.

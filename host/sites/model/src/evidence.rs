@@ -157,13 +157,10 @@ pub struct Evidence {
 /// A dependency that only a trial can prove.
 #[derive(Debug, Clone)]
 pub struct Need {
-    /// Its kind.
     pub kind: DependencyKind,
-    /// Its subject.
     pub subject: String,
     /// What holds if the trial succeeds.
     pub claim: String,
-    /// The trial.
     pub trial: Trial,
 }
 
@@ -177,14 +174,11 @@ pub enum Trial {
     Hook {
         /// The hook's name.
         name: String,
-        /// Its revision.
         revision: u64,
     },
     /// It reads a name at a provider, and may write another.
     Provider {
-        /// The binding.
         binding: String,
-        /// Its revision.
         revision: u64,
         /// One of its zones.
         zone: String,
@@ -197,14 +191,12 @@ pub enum Trial {
     Unchecked {
         /// The site without a check.
         site: String,
-        /// Its address.
         address: IpAddr,
         /// The site whose check is run, if one has a check that can be.
         like: Option<String>,
     },
     /// It rehearses a failover.
     Commands {
-        /// The cluster.
         cluster: ClusterName,
         /// The addresses of the nodes.
         nodes: Vec<String>,
@@ -213,14 +205,12 @@ pub enum Trial {
     },
     /// It looks whether a replica gets its master's writes.
     Link {
-        /// The cluster.
         cluster: ClusterName,
         /// The address of the replica.
         node: String,
     },
     /// It compares a replica with its master.
     Equality {
-        /// The cluster.
         cluster: ClusterName,
         /// The address of the replica.
         node: String,

@@ -69,7 +69,6 @@ pub enum SendError {
     Refused {
         /// The name of the webhook.
         webhook: String,
-        /// The reason.
         reason: String,
     },
     /// A temporary error: a later delivery may succeed.

@@ -43,7 +43,6 @@ const WORKER: &str = "steering/webhooks";
 pub struct Domains {
     /// This daemon's member of the Raft group.
     pub member: Member,
-    /// Its plugins.
     pub plugins: Arc<PluginTrust>,
     /// Its automatic backups.
     pub backups: Arc<Backups>,

@@ -99,7 +99,6 @@ pub enum SetupError {
     Option {
         /// The option's name.
         option: &'static str,
-        /// What is wrong with it.
         reason: String,
     },
     /// The engine, its threads or the HTTP client could not be created.
@@ -110,7 +109,6 @@ pub enum SetupError {
     Cache {
         /// The directory.
         path: String,
-        /// What is wrong with it.
         reason: String,
     },
     /// The plugin directory cannot be watched or read.
@@ -118,7 +116,6 @@ pub enum SetupError {
     Directory {
         /// The directory.
         path: String,
-        /// What is wrong with it.
         reason: String,
     },
 }
@@ -138,7 +135,6 @@ pub enum BindingError {
     /// A credential that the manifest requires is missing.
     #[error("the credential `{name}` is missing ({description})")]
     MissingCredential {
-        /// Its name.
         name: String,
         /// What the manifest says about it.
         description: String,
@@ -212,7 +208,6 @@ pub enum CallError {
     Compute {
         /// The call.
         at: CallSite,
-        /// Its limit.
         limit: Duration,
     },
     /// The plugin needed too much memory.
@@ -236,7 +231,6 @@ pub enum CallError {
     HostCalls {
         /// The call.
         at: CallSite,
-        /// Its limit.
         limit: u64,
     },
     /// The plugin passed too much to the host, as its result or as the arguments of a function.
@@ -262,7 +256,6 @@ pub enum CallError {
     Answer {
         /// The call.
         at: CallSite,
-        /// What is wrong with it.
         reason: String,
     },
     /// The function failed too often in a row for this binding, so it is not called for a while.

@@ -14,7 +14,7 @@ use crate::log::quoted;
 use crate::wit::portolan::plugin::http::Error as HttpError;
 use crate::{BindingError, CallError, Grants, Plugin, PluginKind, ProviderError};
 
-#[allow(missing_docs, unreachable_pub, clippy::all)]
+#[allow(unreachable_pub, clippy::all)]
 mod wit {
     wasmtime::component::bindgen!({
         path: "../../../wit/notify-0.1.0",

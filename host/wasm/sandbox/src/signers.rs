@@ -12,7 +12,6 @@ const SIGNATURE_BYTES: u64 = 16 << 10;
 /// What is installed, kept and sent: a component, with its signature if it has one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Package {
-    /// The component.
     pub component: Vec<u8>,
     /// The text of its signature file.
     pub signature: Option<String>,

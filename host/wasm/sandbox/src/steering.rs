@@ -19,7 +19,7 @@ use crate::log::quoted;
 use crate::migration::NoPolicy;
 use crate::{CallError, Grants, Plugin, PluginKind, Plugins, PolicyError};
 
-#[allow(missing_docs, unreachable_pub, clippy::all, reason = "generated")]
+#[allow(unreachable_pub, clippy::all, reason = "generated")]
 mod wit {
     wasmtime::component::bindgen!({
         path: "../../../wit/steering-0.1.0",

@@ -1,6 +1,6 @@
 //! Types and imports generated from `wit/`. Exports are called by name: see [`crate::exports`].
 
-#![allow(missing_docs, unreachable_pub, clippy::all)]
+#![allow(unreachable_pub, clippy::all)]
 
 wasmtime::component::bindgen!({
     path: "../../../wit/dns-0.2.0",

@@ -21,7 +21,6 @@ pub struct Trusted {
     pub digest: Digest,
     /// The version in its manifest.
     pub version: String,
-    /// Its kind.
     pub kind: PluginKind,
     /// Its size in bytes.
     pub size: usize,

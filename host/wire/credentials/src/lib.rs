@@ -6,6 +6,7 @@
 //! * `mask`: finds credentials in responses, in all their `forms`, and below any `escaping`.
 
 #![allow(clippy::disallowed_methods, reason = "plugins run in real time")]
+#![warn(missing_docs)]
 #![forbid(unsafe_code)]
 
 mod ask;

@@ -13,6 +13,7 @@
 //! * [`zonefile`]: zone files (RFC 1035 §5) as servers and tools export them.
 
 #![forbid(unsafe_code)]
+#![warn(missing_docs)]
 
 mod bitmap;
 mod content;

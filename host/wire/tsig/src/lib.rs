@@ -8,6 +8,8 @@
 //! This is written here because no library fits: hickory-proto verifies only messages in which it can read
 //! every record, and it depends on a library for asymmetric cryptography.
 
+#![warn(missing_docs)]
+
 mod algorithm;
 mod dialogue;
 mod key;

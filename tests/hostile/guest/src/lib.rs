@@ -4,7 +4,7 @@
 #![allow(unsafe_code, clippy::unwrap_used, clippy::panic)]
 
 mod bindings {
-    #![allow(missing_docs, unreachable_pub, clippy::all)]
+    #![allow(unreachable_pub, clippy::all)]
     wit_bindgen::generate!({
         path: "../../../wit/dns-0.2.0",
         world: "portolan:dns/dns-provider",

@@ -23,7 +23,6 @@ macro_rules! wrapped {
     ($($name:ident { $field:ident: $value:ty })*) => {$(
         #[derive(Serialize, Deserialize, JsonSchema)]
         #[schemars(inline)]
-        #[allow(missing_docs, reason = "only the name under which the contract wraps a value")]
         pub struct $name {
             pub $field: $value,
         }

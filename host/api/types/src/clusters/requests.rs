@@ -2,11 +2,6 @@
 //!
 //! A daemon refuses fields that it does not know. So a client leaves out those that 0.1.0 lacks, unless they are set.
 
-#![allow(
-    missing_docs,
-    reason = "the API's document describes what a name does not say"
-)]
-
 use std::collections::BTreeMap;
 use std::ops::Not;
 

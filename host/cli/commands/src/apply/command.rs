@@ -20,7 +20,6 @@ pub enum StateCommand {
         #[arg(long, value_name = "FORMAT", default_value = "yaml")]
         format: StateFormat,
         #[command(flatten)]
-        #[allow(missing_docs)]
         sections: Sections,
     },
     /// Check files of the desired state, and show what `apply` would change; exit with 6 if that is anything
@@ -28,7 +27,6 @@ pub enum StateCommand {
     /// Check files of the desired state, and make the group follow them
     Apply {
         #[command(flatten)]
-        #[allow(missing_docs)]
         input: StateInput,
         /// Change nothing unless the diff is this one: the fingerprint that `diff` printed, or a file of `diff --json`
         #[arg(long, value_name = "FINGERPRINT|FILE")]

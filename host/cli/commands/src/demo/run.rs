@@ -14,9 +14,9 @@ use tokio::sync::mpsc::{Receiver, channel};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::demo::actions::Demo;
 use crate::demo::clients::Clients;
 use crate::demo::command::{Command, HELP, STORY};
-use crate::demo::actions::Demo;
 use crate::demo::directory::{self, Directory};
 use crate::demo::group::Group;
 use crate::demo::layout::{DOMAIN, EAST, Port, Ports, WEST, WITNESS};

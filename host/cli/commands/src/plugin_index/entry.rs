@@ -17,7 +17,6 @@ const DESCRIPTION_CHARS: usize = 500;
 pub struct IndexEntry {
     /// The plugin's name.
     pub name: String,
-    /// Its version.
     pub version: String,
     /// Its kind, as the API spells it: `dns-provider`.
     pub kind: String,
@@ -43,7 +42,6 @@ pub struct IndexEntry {
 /// A credential, and what a plugin wants to do with it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialUses {
-    /// Its name.
     pub name: String,
     /// As in a manifest: `header`, `hmac`.
     pub uses: Vec<String>,

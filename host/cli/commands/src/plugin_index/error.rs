@@ -30,12 +30,7 @@ pub enum IndexError {
     TooOld(Timestamp),
     /// A file or a folder cannot be listed in it.
     #[error("{}: {reason}", path.display())]
-    File {
-        /// Which one.
-        path: PathBuf,
-        /// What is wrong with it.
-        reason: String,
-    },
+    File { path: PathBuf, reason: String },
 }
 
 fn remedy(error: &SignatureError) -> &'static str {

@@ -13,10 +13,10 @@ use portolan_api_types::client::{
 };
 use serde_json::Value;
 
+use crate::session::calls::Session;
 use crate::session::contexts::Contexts;
 use crate::session::error::ClientError;
 use crate::session::group::Group;
-use crate::session::calls::Session;
 use crate::session::terminal::{print, print_error};
 
 /// The variable that names the servers.

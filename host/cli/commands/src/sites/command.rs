@@ -7,8 +7,8 @@ use crate::session::{ClientError, Connection, Session};
 use crate::sites::check::Check;
 use crate::sites::credential::CredentialCommand;
 use crate::sites::hook::HookCommand;
-use crate::sites::plan::{NewPlan, PlanCommand};
 use crate::sites::listing;
+use crate::sites::plan::{NewPlan, PlanCommand};
 use crate::sites::window::WindowCommand;
 
 /// What to do with whole sites.
@@ -32,7 +32,6 @@ pub enum SiteCommand {
         #[arg(long)]
         traffic_only: bool,
         #[command(flatten)]
-        #[allow(missing_docs)]
         plan: NewPlan,
     },
     /// Plan to give an evacuated site its lines and masters back

@@ -29,7 +29,6 @@ const MAX_ROUNDS: u32 = 12;
 /// The loss of a site with all its nodes and members.
 #[derive(Debug, Clone, Copy)]
 pub struct SiteLoss<'a> {
-    /// The site.
     pub site: &'a str,
     /// The voters that are left, all of which miss its nodes.
     pub votes: DownVotes,

@@ -14,7 +14,6 @@ pub struct Node {
     pub id: NodeId,
     /// Its address.
     pub addr: NodeAddr,
-    /// Its role.
     pub role: Role,
     /// When it was added, in seconds since 1970.
     pub created_at: u64,

@@ -21,7 +21,6 @@ const KEY_BYTES: u64 = 7;
 /// A replica beside its master.
 #[derive(Debug, Clone)]
 pub struct Comparison {
-    /// The replica.
     pub replica: NodeId,
     /// Whether it has its master's data.
     pub link: Link,

@@ -75,7 +75,6 @@ impl NewNodes {
 /// A cluster to create.
 #[derive(Clone, Default)]
 pub struct NewCluster {
-    /// Its name.
     pub name: String,
     /// Its nodes. Consecutive nodes form a shard.
     pub nodes: NewNodes,

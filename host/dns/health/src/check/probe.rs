@@ -8,7 +8,6 @@ use std::time::Duration;
 pub struct ProbeSetupError {
     /// Its name: `extra_ca_file`, `commands.lag`.
     pub option: String,
-    /// What is wrong with it.
     pub reason: String,
 }
 

@@ -29,13 +29,9 @@ pub enum CheckKind {
     /// One HTTP/1.1 request over a new connection.
     Http(HttpCheck),
     /// Whether the port accepts connections.
-    Tcp {
-        /// The port.
-        port: u16,
-    },
+    Tcp { port: u16 },
     /// Whether a TLS handshake succeeds, with a certificate that lasts long enough.
     Tls {
-        /// The port.
         port: u16,
         /// Which certificates are accepted.
         tls: TlsCheck,

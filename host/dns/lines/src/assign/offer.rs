@@ -21,7 +21,6 @@ pub struct OfferedSite {
     pub tier: Tier,
     /// Its priority within that tier.
     pub priority: u32,
-    /// Its code.
     pub code: SiteCode,
     /// The families in which it is healthy.
     pub families: Vec<Family>,

@@ -7,7 +7,6 @@ use portolan_dns::{
 /// One record set, in the words of a request's path and query.
 #[derive(Debug, Clone, Default)]
 pub struct SetAddress {
-    /// Its zone.
     pub zone: String,
     /// Its name: `@`, relative to the zone, or in full.
     pub name: String,

@@ -107,7 +107,6 @@ impl Span {
 /// The changes that take a zone back.
 #[derive(Debug)]
 pub struct RevertPlan {
-    /// The zone.
     pub zone: ZoneName,
     pub(crate) target: RevertTarget,
     /// From the state now to the earlier one, in the order of their subjects.

@@ -22,7 +22,6 @@ type Targets = BTreeMap<TargetId, (Target, Vec<String>)>;
 
 /// The death of a site.
 pub struct SiteLoss<'a> {
-    /// The site.
     pub site: &'a Site,
     /// The members that go with it.
     pub lost: &'a BTreeSet<MemberId>,

@@ -13,7 +13,6 @@ use crate::monitor::HealthMonitor;
 /// The state of a site, as this member sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SiteReport {
-    /// Its state.
     pub state: SiteState,
     /// When the site was last heard from. This is now for this member's own sites, until their uplink dies, and
     /// otherwise the last time that this member saw it up. If this member has never seen it up, it is the time of

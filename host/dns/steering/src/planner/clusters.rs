@@ -17,7 +17,6 @@ pub struct PlacedNode {
     pub shard: usize,
     /// Its host and port.
     pub addr: String,
-    /// Its site.
     pub site: Option<String>,
     /// Whether it is the master.
     pub is_master: bool,

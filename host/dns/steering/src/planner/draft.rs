@@ -31,7 +31,6 @@ pub struct ZoneDraft {
     pub observed: Observation,
     /// The desired record sets that operators have set.
     pub records: BTreeMap<RecordKey, Desired>,
-    /// The services.
     pub services: Vec<Served>,
     /// The sites.
     pub snapshot: Arc<SteeringSnapshot>,

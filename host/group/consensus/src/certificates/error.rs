@@ -54,7 +54,6 @@ pub enum TrustError {
     Used {
         /// The member that has used it.
         id: MemberId,
-        /// Its address.
         address: String,
         /// When, in milliseconds since 1970.
         at_ms: u64,

@@ -16,7 +16,6 @@ pub enum DocumentError {
     /// The store has it, but it cannot be read.
     #[error("the document {key} in the store {message}")]
     Unreadable {
-        /// Its key.
         key: String,
         /// What is wrong with it and what to do.
         message: String,

@@ -15,7 +15,6 @@ use crate::member::Member;
 pub struct GroupView {
     /// The member whose view this is.
     pub id: MemberId,
-    /// The leader.
     pub leader: Option<MemberId>,
     /// The Raft term.
     pub term: u64,
@@ -28,7 +27,6 @@ pub struct GroupView {
 /// A member, as another sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberView {
-    /// Its id.
     pub id: MemberId,
     /// Where it is reached.
     pub address: String,

@@ -22,7 +22,6 @@ pub(crate) const AHEAD: u64 = 1 << 24;
 /// A group that has taken the place of another one, and that its member has not started yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewGroup {
-    /// Its id.
     pub id: String,
     /// Its certificate authority, by which clients know all its members.
     pub authority: Fingerprint,

@@ -19,7 +19,6 @@ pub enum CheckpointError {
     Rows {
         /// The rows file.
         file: PathBuf,
-        /// What is wrong with it.
         reason: String,
     },
     /// Nothing writes the checkpoint any more.

@@ -28,7 +28,6 @@ pub struct HitGroup {
 /// A kind of thing that can be found.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[allow(missing_docs, reason = "the glossary has these words")]
 pub enum HitKind {
     Zone,
     Service,

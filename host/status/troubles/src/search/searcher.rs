@@ -47,7 +47,6 @@ pub struct Searcher<'a> {
     pub shards: &'a Shards,
     /// This member's plugins.
     pub plugins: &'a PluginTrust,
-    /// The webhooks.
     pub webhooks: &'a Webhooks,
     /// The client. Nothing is found or counted that it may not read.
     pub identity: &'a Identity,

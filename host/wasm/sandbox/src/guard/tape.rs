@@ -21,7 +21,6 @@ pub struct Exchange {
     pub request: String,
     /// The status of the response.
     pub status: u16,
-    /// Its headers.
     pub headers: Vec<(String, String)>,
     /// Its body, as text.
     pub body: String,

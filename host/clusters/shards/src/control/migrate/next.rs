@@ -18,7 +18,6 @@ pub(super) enum NextStep {
     Postpone(String),
     /// Ask the source to start.
     Start {
-        /// The source.
         source: NodeId,
         /// Whether either end remembers an earlier migration of the same slots: then such a memory proves
         /// nothing.
